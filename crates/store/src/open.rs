@@ -17,7 +17,7 @@ use crate::lease::{self, Lessor};
 use crate::membership::Membership;
 use crate::mvcc::{Mvcc, Operations};
 use crate::quota::Quota;
-use crate::revision::{Revision, RowKey};
+use crate::revision::{OPENED_REVISION_MAX, Revision, RowKey};
 use crate::rows::{self, Snapshot};
 use crate::store::{Applied, Sizes, Store};
 use crate::tally::Tally;
@@ -91,6 +91,7 @@ impl LeafScan for RowScan {
             let row = RowKey::decode(key).map_err(|e| e.to_string())?;
             follows(rows.last(), row).map_err(|e| e.to_string())?;
             let kv = decode(row, value).map_err(|e| e.to_string())?;
+            countable("key", key, row.revision.main.max(kv.version)).map_err(|e| e.to_string())?;
             let key_start = keys.len();
             keys.extend_from_slice(kv.key);
             rows.push(Found {
@@ -185,6 +186,15 @@ fn follows(before: Option<&Found>, row: RowKey) -> Result<(), Error> {
         }
         _ => Ok(()),
     }
+}
+
+/// Checks that the store can count on from a revision or a version in the row `key` of a bucket.
+fn countable(bucket: &'static str, key: &[u8], number: i64) -> Result<i64, Error> {
+    if number > OPENED_REVISION_MAX {
+        let what = "has a revision or a version that is too high to count on from";
+        return Err(Error::corrupt(bucket, key, what));
+    }
+    Ok(number)
 }
 
 fn restore(db: &Db, rows: &Rows, config: Config) -> Result<Store, Error> {
@@ -285,7 +295,7 @@ impl Meta {
                     .map_err(|_| Error::corrupt("meta", key, "is not eight bytes long"))?;
                 Ok::<u64, Error>(u64::from_be_bytes(bytes))
             };
-            let mark = || Ok::<i64, Error>(RowKey::decode(value)?.revision.main);
+            let mark = || countable("meta", key, RowKey::decode(value)?.revision.main);
             match key {
                 b"consistent_index" => meta.index = number()?,
                 b"term" => meta.term = number()?,

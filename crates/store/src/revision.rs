@@ -84,6 +84,13 @@ impl RowKey {
     }
 }
 
+/// Highest revision, and highest version of a key, in a database that is opened. No member lives long enough to
+/// count from here to the end of 63 bits, so sums with revisions never overflow.
+pub const OPENED_REVISION_MAX: i64 = i64::MAX - (1 << 56);
+
+/// Highest revision that a restore may set. The database still opens after a lifetime of writes.
+pub const RESTORED_REVISION_MAX: i64 = OPENED_REVISION_MAX - (1 << 56);
+
 /// Largest sub-revision the index can hold; no request that fits a log entry makes as many.
 pub const MAX_SUB: u32 = u32::MAX >> 1;
 

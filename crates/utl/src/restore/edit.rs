@@ -8,7 +8,7 @@ use crate::log;
 use quorate_bolt::{Options, ReadTx};
 use quorate_store::buckets::{BucketId, Edits};
 use quorate_store::membership::Membership;
-use quorate_store::revision::{Revision, RowKey};
+use quorate_store::revision::{RESTORED_REVISION_MAX, Revision, RowKey};
 use std::ops::Bound;
 use std::path::Path;
 
@@ -97,10 +97,11 @@ fn raise(file: &ReadTx, amount: u64, edits: &mut Edits) -> Result<RowKey, Failur
     };
     let raised = i64::try_from(amount)
         .ok()
-        .and_then(|amount| latest.checked_add(amount));
+        .and_then(|amount| latest.checked_add(amount))
+        .filter(|raised| *raised <= RESTORED_REVISION_MAX);
     let raised = raised.ok_or_else(|| {
         Failure::Reason(format!(
-            "revision {latest} cannot be increased by {amount}: it would not fit into 63 bits"
+            "revision {latest} cannot be increased by {amount}: the highest is {RESTORED_REVISION_MAX}"
         ))
     })?;
     log::info!(

@@ -161,6 +161,22 @@ fn a_raised_revision_is_compacted() {
 }
 
 #[test]
+fn a_bumped_revision_leaves_room_for_more() {
+    let scratch = Scratch::new();
+    let (data_dir, snapshot) = sample(&scratch);
+    let revision = hash(&layout::database(&data_dir)).1;
+    let most = quorate_store::revision::RESTORED_REVISION_MAX - revision;
+    let target = scratch.0.join("restored");
+    for (amount, code) in [(most + 1, 1), (most, 0)] {
+        let bump = format!("--bump-revision={amount}");
+        let mut line = vec!["snapshot", "restore", text(&snapshot), &bump];
+        line.extend(["--mark-compacted", "--data-dir", text(&target)]);
+        assert_eq!(run(&line), code);
+    }
+    assert_eq!(hash(&layout::database(&target)).1, revision + most);
+}
+
+#[test]
 fn an_error_leaves_nothing() {
     let scratch = Scratch::new();
     let (_, snapshot) = sample(&scratch);
