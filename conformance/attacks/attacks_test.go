@@ -44,7 +44,7 @@ func mustServe(t *testing.T, servers ...*process.Server) {
 func served(server *process.Server) error {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	client, err := clientv3.New(clientv3.Config{Endpoints: []string{server.URL}, Context: ctx})
+	client, err := clientv3.New(clientv3.Config{Endpoints: []string{server.URL}, TLS: server.TLS, Context: ctx})
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"quorate.test/conformance/process"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/net/http2"
@@ -344,7 +346,7 @@ type crowd struct {
 func (c *crowd) hold(ctx context.Context, url string) {
 	// How many times all of them are looked at until each has got a byte.
 	const turns = 20
-	address := strings.TrimPrefix(url, "http://")
+	address := process.Address(url)
 	held := make([]net.Conn, c.count)
 	defer func() {
 		for _, connection := range held {

@@ -34,6 +34,11 @@ func dial(url string, settings ...http2.Setting) (*wire, error) {
 	if err != nil {
 		return nil, err
 	}
+	return newWire(connection, settings...)
+}
+
+// newWire sends the preface and the settings on a connection.
+func newWire(connection net.Conn, settings ...http2.Setting) (*wire, error) {
 	writer := bufio.NewWriter(connection)
 	w := &wire{
 		Framer: http2.NewFramer(writer, connection), Writer: writer, connection: connection,

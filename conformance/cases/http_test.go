@@ -29,8 +29,7 @@ func (m *member) ask(t *testing.T, method, path, host, body string, headers ...s
 	for i := 0; i < len(headers); i += 2 {
 		request.Header.Set(headers[i], headers[i+1])
 	}
-	client := http.Client{Timeout: 20 * time.Second}
-	response, err := client.Do(request)
+	response, err := m.HTTPClient(20 * time.Second).Do(request)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,8 +1,10 @@
 package process
 
 import (
+	"crypto/tls"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -12,12 +14,16 @@ import (
 type Cluster struct {
 	// Members has the running servers; nil stands for one that is down.
 	Members []*Server
+	// TLS has the settings of the test's clients, or nil without TLS. A member gets them when it starts.
+	TLS *tls.Config
 
 	t       testing.TB
 	dirs    []string
 	clients []string
 	peers   []string
 	flags   []string
+	// memberFlags has the flags that differ between the members.
+	memberFlags [][]string
 	// environment has variables of the members, set where they start.
 	environment [][]string
 }
@@ -26,13 +32,19 @@ type Cluster struct {
 func NewCluster(t testing.TB, size int, flags ...string) *Cluster {
 	t.Helper()
 	urls := FreeURLs(t, 2*size)
+	return newCluster(t, urls[:size], urls[size:], flags)
+}
+
+func newCluster(t testing.TB, clients, peers, flags []string) *Cluster {
+	size := len(clients)
 	cluster := &Cluster{
 		Members: make([]*Server, size),
 		t:       t,
-		clients: urls[:size],
-		peers:   urls[size:],
+		clients: clients,
+		peers:   peers,
 		flags:   flags,
 
+		memberFlags: make([][]string, size),
 		environment: make([][]string, size),
 	}
 	folder := t.TempDir()
@@ -56,9 +68,10 @@ func (c *Cluster) Spawn(i int, binary Binary, flags ...string) *Server {
 		"--listen-peer-urls=" + c.peers[i], "--initial-advertise-peer-urls=" + c.peers[i],
 		"--initial-cluster=" + strings.Join(all, ","), "--initial-cluster-token=t",
 	}
-	arguments = append(append(arguments, c.flags...), flags...)
+	arguments = slices.Concat(arguments, c.memberFlags[i], c.flags, flags)
 	program := []string{variable(c.t, string(binary))}
 	c.Members[i] = spawn(c.t, program, c.dirs[i], c.clients[i], c.environment[i], arguments)
+	c.Members[i].TLS = c.TLS
 	return c.Members[i]
 }
 

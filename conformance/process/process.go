@@ -9,6 +9,7 @@ package process
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -83,12 +84,17 @@ type Server struct {
 	Dir string
 	// URL is where it serves clients.
 	URL string
+	// TLS has the settings of its clients, or nil without TLS.
+	TLS *tls.Config
 
 	t       testing.TB
 	command *exec.Cmd
 	log     *logBuffer
 	exited  chan struct{}
 }
+
+// So much of the end of a log can be searched, and so much is shown.
+const logKeptBytes, logShownBytes = 1 << 20, 6 << 10
 
 // logBuffer keeps the end of a log.
 type logBuffer struct {
@@ -100,7 +106,7 @@ func (b *logBuffer) Write(more []byte) (int, error) {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
 	b.bytes = append(b.bytes, more...)
-	if excess := len(b.bytes) - 6<<10; excess > 0 {
+	if excess := len(b.bytes) - logKeptBytes; excess > 0 {
 		b.bytes = b.bytes[excess:]
 	}
 	return len(more), nil
@@ -109,7 +115,7 @@ func (b *logBuffer) Write(more []byte) (int, error) {
 func (b *logBuffer) String() string {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
-	return string(b.bytes)
+	return string(b.bytes[max(0, len(b.bytes)-logShownBytes):])
 }
 
 // Ports are drawn from here: below those that the kernel gives to outgoing connections, of which one
@@ -225,7 +231,7 @@ func (s *Server) WaitReady() {
 
 // Answers says whether the server answers a linearizable read at the moment.
 func (s *Server) Answers() bool {
-	client := http.Client{Timeout: time.Second}
+	client := s.HTTPClient(time.Second)
 	response, err := client.Post(s.URL+"/v3/kv/range", "application/json", strings.NewReader(`{"key":"AA=="}`))
 	if err != nil {
 		return false
@@ -234,11 +240,36 @@ func (s *Server) Answers() bool {
 	return response.StatusCode == http.StatusOK
 }
 
+// HTTPClient gives a client for the server. With TLS, each request has a connection of its own.
+func (s *Server) HTTPClient(timeout time.Duration) *http.Client {
+	client := &http.Client{Timeout: timeout}
+	if s.TLS != nil {
+		client.Transport = &http.Transport{TLSClientConfig: s.TLS, DisableKeepAlives: true}
+	}
+	return client
+}
+
 // Pid gives the id of the server's process.
 func (s *Server) Pid() int { return s.command.Process.Pid }
 
 // Log gives the end of the server's log.
 func (s *Server) Log() string { return s.log.String() }
+
+// Logged counts how often a text is in the server's log.
+func (s *Server) Logged(text string) int {
+	s.log.mutex.Lock()
+	defer s.log.mutex.Unlock()
+	return bytes.Count(s.log.bytes, []byte(text))
+}
+
+// WaitLogged waits until a text is in the server's log.
+func (s *Server) WaitLogged(text string) {
+	s.t.Helper()
+	Every(Context(s.t), 5*time.Millisecond, func() bool { return s.Logged(text) == 0 && !s.Ended() })
+	if s.Logged(text) == 0 {
+		s.t.Fatalf("the server has not logged %q", text)
+	}
+}
 
 // Pause stops the server's process as it is; it goes on with Resume.
 func (s *Server) Pause() { s.signal(syscall.SIGSTOP) }
@@ -308,15 +339,22 @@ func (s *Server) Client() *clientv3.Client {
 // Connect connects to the server; the caller closes it.
 func (s *Server) Connect() *clientv3.Client {
 	s.t.Helper()
-	return Connect(s.t, s.URL)
+	return ConnectTLS(s.t, s.TLS, s.URL)
 }
 
 // Connect connects to servers; the caller closes the connection.
 func Connect(t testing.TB, urls ...string) *clientv3.Client {
 	t.Helper()
+	return ConnectTLS(t, nil, urls...)
+}
+
+// ConnectTLS is Connect with the TLS settings of a client.
+func ConnectTLS(t testing.TB, config *tls.Config, urls ...string) *clientv3.Client {
+	t.Helper()
 	client, err := clientv3.New(clientv3.Config{
+		TLS:         config,
 		Endpoints:   urls,
-		DialTimeout: 5 * time.Second,
+		DialTimeout: readyWithin,
 		Logger:      zap.NewNop(),
 	})
 	if err != nil {
@@ -355,7 +393,7 @@ func Run(t testing.TB, program string, arguments ...string) (stdout, stderr stri
 // Post posts JSON to a path of the server and gives the status and the body.
 func (s *Server) Post(path, body string) (int, string) {
 	s.t.Helper()
-	client := http.Client{Timeout: 10 * time.Second}
+	client := s.HTTPClient(10 * time.Second)
 	response, err := client.Post(s.URL+path, "application/json", strings.NewReader(body))
 	if err != nil {
 		s.t.Fatal(err)
@@ -366,7 +404,7 @@ func (s *Server) Post(path, body string) (int, string) {
 // Get gets a path of the server and gives the status and the body.
 func (s *Server) Get(path string) (int, string) {
 	s.t.Helper()
-	client := http.Client{Timeout: 10 * time.Second}
+	client := s.HTTPClient(10 * time.Second)
 	response, err := client.Get(s.URL + path)
 	if err != nil {
 		s.t.Fatal(err)

@@ -28,13 +28,14 @@ var flags = []string{"--snapshot-count=300", "--snapshot-catchup-entries=100"}
 
 // roll is a cluster whose members change hands.
 type roll struct {
-	t        *testing.T
-	random   *rand.Rand
-	cluster  *process.Cluster
-	pinned   []*clientv3.Client
-	anywhere *clientv3.Client
-	load     *load
-	watchers []*watcher
+	t            *testing.T
+	random       *rand.Rand
+	cluster      *process.Cluster
+	pinned       []*clientv3.Client
+	anywhere     *clientv3.Client
+	load         *load
+	watchers     []*watcher
+	stopWatchers context.CancelFunc
 	// revision is one at which all members had the same hash.
 	revision int64
 }
@@ -45,9 +46,7 @@ type roll struct {
 // must have seen all of it in order, and after each change the members must have the same hash.
 func TestRolling(t *testing.T) {
 	rounds := process.Number(t, "ROUNDS", 2)
-	seed := uint64(process.Number(t, "SEED", 1))
-	t.Logf("seed %d", seed)
-	r := start(t, seed)
+	r := start(t, process.NewCluster(t, members, flags...), process.Real)
 	for round := range rounds {
 		binary := process.Tested
 		if round%2 == 1 {
@@ -61,15 +60,18 @@ func TestRolling(t *testing.T) {
 	r.check()
 }
 
-func start(t *testing.T, seed uint64) *roll {
+// start starts the members, the load and the watchers.
+func start(t *testing.T, cluster *process.Cluster, binary process.Binary) *roll {
+	seed := uint64(process.Number(t, "SEED", 1))
+	t.Logf("seed %d", seed)
 	r := &roll{
 		t:       t,
 		random:  rand.New(rand.NewPCG(seed, 0)),
-		cluster: process.NewCluster(t, members, flags...),
+		cluster: cluster,
 	}
-	r.cluster.Start(process.Real)
+	r.cluster.Start(binary)
 	connect := func(urls ...string) *clientv3.Client {
-		client := process.Connect(t, urls...)
+		client := process.ConnectTLS(t, cluster.TLS, urls...)
 		t.Cleanup(func() { client.Close() })
 		return client
 	}
@@ -78,6 +80,7 @@ func start(t *testing.T, seed uint64) *roll {
 	loaded := []*clientv3.Client{connect(urls...), connect(urls...), connect(urls...)}
 	ctx, cancel := context.WithCancel(context.Background())
 	t.Cleanup(cancel)
+	r.stopWatchers = cancel
 	for _, url := range urls {
 		r.pinned = append(r.pinned, connect(url))
 		loaded = append(loaded, connect(url))
@@ -284,6 +287,8 @@ func (r *roll) check() {
 	if err := linearizable(history); err != nil {
 		r.t.Fatal(err)
 	}
+	// At a TLS port, etcd would wait seven seconds for the watchers before it stops.
+	r.stopWatchers()
 	for i, member := range r.cluster.Members {
 		member.Stop()
 		process.CheckDatabase(r.t, r.cluster.Members[i].Dir)
