@@ -227,7 +227,7 @@ impl Cluster {
         while self.now_us() < self.scenario.trouble_us {
             self.happen()?;
         }
-        self.endure()?;
+        self.check_liveness()?;
         self.settle()?;
         self.judge()
     }

@@ -44,7 +44,7 @@ pub enum Token {
     Operator,
     /// A keeper that wants its lease kept alive, and the number of its attempt.
     KeepAlive(usize, u64),
-    /// Whoever looks whether this lease lives while a disk ails.
+    /// The check that this lease lives while a member's disk has a fault.
     Renewal(i64),
 }
 

@@ -2,7 +2,7 @@
 //!
 //! They live on the simulator's side of a member's interface: no production code knows of them.
 
-use crate::scenario::{Ailment, Scenario, Trouble};
+use crate::scenario::{MemberFault, Scenario, Trouble};
 use quorate_node::LogJob;
 use quorate_node::api::entry;
 use quorate_node::raft::{EntryKind, Message, MessageKind};
@@ -81,7 +81,7 @@ impl Sabotage {
             }
             Sabotage::EarlyAnswer => {
                 scenario.members = 3;
-                scenario.ailment = Some(Ailment::Absence);
+                scenario.member_fault = Some(MemberFault::Absence);
                 (scenario.clients, scenario.think_us) = (6, 10_000);
                 (scenario.snapshot_count, scenario.snapshot_catch_up) = (20, 2);
                 scenario.tempo.open_us = 500_000;
@@ -93,7 +93,7 @@ impl Sabotage {
             }
             Sabotage::StubbornLeader => {
                 scenario.members = 3;
-                scenario.ailment = Some(Ailment::HungLog);
+                scenario.member_fault = Some(MemberFault::HungLog);
             }
             Sabotage::ForgottenRound => scenario.spread_out(),
             Sabotage::RewrittenEntry => {

@@ -82,7 +82,7 @@ impl Trouble {
 
 /// What is wrong with one member while the cluster must do its work all the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ailment {
+pub enum MemberFault {
     /// It is down for a while, and comes back while clients write.
     Absence,
     /// Writes to its log do not return.
@@ -139,7 +139,7 @@ pub struct Scenario {
     /// The network when it is not.
     pub storm: Weather,
     /// What one member suffers from once all other trouble is over.
-    pub ailment: Option<Ailment>,
+    pub member_fault: Option<MemberFault>,
     /// Entries between two snapshots of the log.
     pub snapshot_count: u64,
     /// Entries that are kept for slow followers.
@@ -238,11 +238,11 @@ impl Scenario {
                 commit_us: *random.pick(&[300, 2_000, 20_000]),
                 open_us: *random.pick(&[3_000, 50_000, 500_000]),
             },
-            ailment: *random.pick(&[
+            member_fault: *random.pick(&[
                 None,
-                Some(Ailment::Absence),
-                Some(Ailment::HungLog),
-                Some(Ailment::FullDisk),
+                Some(MemberFault::Absence),
+                Some(MemberFault::HungLog),
+                Some(MemberFault::FullDisk),
             ]),
             outbox: *random.pick(&[1, 4, 64]),
             pre_vote: random.chance(700),

@@ -36,13 +36,8 @@ impl<T> Member<T> {
     /// The voter to be asked next to take over from this member, those with the longest logs first. After
     /// the last one it begins anew, since one of them may have space by then.
     pub(super) fn next_voter_to_ask(&mut self) -> Option<u64> {
-        let own = self.config.member_id;
-        let progress = self.raft.progress();
+        let next = self.voter_with_longest_log(&self.full_database.asked);
         let asked = &mut self.full_database.asked;
-        let voters = self.store.membership().voters().map(|member| member.id);
-        let next = voters
-            .filter(|id| *id != own && !asked.contains(id))
-            .max_by_key(|id| progress.get(id).map(|progress| progress.matched));
         match next {
             Some(id) => asked.push(id),
             None => asked.clear(),

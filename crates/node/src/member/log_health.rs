@@ -140,18 +140,21 @@ impl<T> Member<T> {
         if !others_commit {
             return;
         }
-        let own = self.config.member_id;
-        let voters = self.store.membership().voters().map(|member| member.id);
-        let progress = self.raft.progress();
-        let transferee = voters
-            .filter(|id| *id != own)
-            .max_by_key(|id| progress.get(id).map(|progress| progress.matched));
-        match transferee {
+        match self.voter_with_longest_log(&[]) {
             Some(id) if !self.log.transfer_begun => {
                 self.log.transfer_begun = true;
                 self.raft.transfer_leader(id);
             }
             _ => self.raft.step_down(),
         }
+    }
+
+    /// The other voter that has most of this leader's log, leaving out `excluded`.
+    pub(super) fn voter_with_longest_log(&self, excluded: &[u64]) -> Option<u64> {
+        let voters = self.store.membership().voters().map(|member| member.id);
+        let progress = self.raft.progress();
+        voters
+            .filter(|id| *id != self.config.member_id && !excluded.contains(id))
+            .max_by_key(|id| progress.get(id).map(|progress| progress.matched))
     }
 }

@@ -236,7 +236,7 @@ pub struct Member<T> {
     space_alarm: Option<space::SpaceAlarm<T>>,
     /// Physical compactions: by revision.
     compaction_waiters: Vec<(i64, T, Answer)>,
-    compaction_running: bool,
+    compaction_step_running: bool,
     planner: Option<Planner>,
     compaction_began_ms: u64,
     compaction_resume_ms: u64,
@@ -333,7 +333,7 @@ impl<T> Member<T> {
             defragmentation: Default::default(),
             space_alarm: None,
             compaction_waiters: Vec::new(),
-            compaction_running: false,
+            compaction_step_running: false,
             planner: None,
             compaction_began_ms: 0,
             compaction_resume_ms: 0,
@@ -602,11 +602,13 @@ impl<T> Member<T> {
         self.tell_revoked();
     }
 
-    /// When the member wants to be stepped next, at the latest.
+    /// The time at which the driver must call [`Member::advance`] even without an input; `None` if no work is
+    /// scheduled. The driver schedules ticks itself.
     pub fn next_due_ms(&self) -> Option<u64> {
-        // One that waits for a commit goes on when that is done.
-        let plans = self.planner.is_some() && !self.compaction_running;
-        let compaction = (plans && !self.compaction_waits()).then_some(self.compaction_resume_ms);
+        // A compaction that waits for a backend commit needs no timer: the end of that commit wakes the member.
+        let is_between_steps = self.planner.is_some() && !self.compaction_step_running;
+        let compaction =
+            (is_between_steps && !self.compaction_waits()).then_some(self.compaction_resume_ms);
         let vacuum = self.defragmentation.due_ms();
         let apply = self.may_apply().then_some(self.now_ms);
         let watchers = self.watchers_due_ms();

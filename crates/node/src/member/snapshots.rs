@@ -104,7 +104,7 @@ impl<T> Member<T> {
         // Its compactions are the sender's now.
         self.answer_compactions(i64::MAX);
         self.planner = None;
-        self.plan_is_stale = self.compaction_running;
+        self.plan_is_stale = self.compaction_step_running;
         self.log_snapshots = LogSnapshots::at(index);
         self.shortening.replaced(index);
         self.view = self.store.publish();

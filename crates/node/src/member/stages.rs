@@ -101,7 +101,7 @@ impl<T> Member<T> {
 
     /// A planner's batch.
     pub fn compaction_planned(&mut self, planner: Planner, batch: Batch) {
-        self.compaction_running = false;
+        self.compaction_step_running = false;
         if std::mem::take(&mut self.plan_is_stale) {
             return;
         }
@@ -185,7 +185,7 @@ impl<T> Member<T> {
     }
 
     pub(super) fn plan_compaction(&mut self) {
-        if self.compaction_running || self.compaction_resume_ms > self.now_ms {
+        if self.compaction_step_running || self.compaction_resume_ms > self.now_ms {
             return;
         }
         let planner = match self.planner.take() {
@@ -207,7 +207,7 @@ impl<T> Member<T> {
             self.planner = Some(planner);
             return;
         }
-        self.compaction_running = true;
+        self.compaction_step_running = true;
         let (view, rows) = (self.view.clone(), self.config.compaction_rows);
         self.effects.compaction = Some(CompactionStep {
             planner,

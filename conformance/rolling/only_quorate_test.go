@@ -11,10 +11,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// TestKin puts a key in a transaction that deletes all from that key on. An etcd loses such a put
+// TestOnlyQuorateMembers puts a key in a transaction that deletes all from that key on. An etcd loses such a put
 // with the next compaction (its issue 22376), so it is refused while one is in the cluster, and taken
 // once none is.
-func TestKin(t *testing.T) {
+func TestOnlyQuorateMembers(t *testing.T) {
 	r := &roll{t: t, cluster: process.NewCluster(t, members)}
 	for i := range members {
 		binary := process.Tested

@@ -1,10 +1,10 @@
-//! What must hold while clients go on and nothing is wrong any more, or nothing but one member.
+//! Checks that the cluster makes progress under load while at most one member has a fault.
 //!
 //! - A member that was away gets back to where the others are, however much is written meanwhile.
 //! - The cluster takes writes while one member's disk hangs or is full, be it the leader's.
 //! - A lease that is renewed in good time lives on meanwhile.
 //!
-//! Each within a time that the scenario gives: the trouble before has no such promise to keep.
+//! Catching up and writing each have a deadline, which does not hold during the random faults before.
 
 use crate::client::Asker;
 use crate::cluster::{Cluster, Event};
@@ -13,7 +13,7 @@ use crate::machine::{Token, Work};
 use crate::model::{Op, Request};
 use crate::network::Slot;
 use crate::oracle::{Violation, ensure};
-use crate::scenario::{Ailment, TICK_MS};
+use crate::scenario::{MemberFault, TICK_MS};
 
 /// The oracle's name.
 const NAME: &str = "endurance";
@@ -33,11 +33,12 @@ const TTL_S: i64 = 3;
 const RENEWAL_US: u64 = 250_000;
 
 impl Cluster {
-    /// Ends the trouble, lets one member ail, and sees that the cluster does its work.
-    pub(crate) fn endure(&mut self) -> Result<(), Violation> {
+    /// Ends the random faults and checks that all members catch up. Then gives one member the scenario's fault,
+    /// checks that the others go on meanwhile, and that all catch up again.
+    pub(crate) fn check_liveness(&mut self) -> Result<(), Violation> {
         self.end_trouble();
-        self.get_back("after the trouble")?;
-        let Some(ailment) = self.scenario.ailment else {
+        self.check_members_catch_up("after the trouble")?;
+        let Some(member_fault) = self.scenario.member_fault else {
             return Ok(());
         };
         // The view is let go at once: it holds a file open that its member needs when it starts.
@@ -52,24 +53,24 @@ impl Cluster {
         let victim = victim.unwrap_or(members[0]);
         let now_us = self.now_us();
         self.trace
-            .event(now_us, format_args!("{ailment:?} at {victim}"));
-        match ailment {
-            Ailment::Absence => {
+            .event(now_us, format_args!("{member_fault:?} at {victim}"));
+        match member_fault {
+            MemberFault::Absence => {
                 self.die(victim);
                 self.pass(ABSENCE_US)?;
                 self.schedule.after(0, Event::Boot(victim));
             }
-            Ailment::HungLog => {
+            MemberFault::HungLog => {
                 self.machines[victim].log_hangs_until_us = u64::MAX;
-                self.work_beside(victim)?;
+                self.check_progress_without(victim)?;
             }
-            Ailment::FullDisk => {
+            MemberFault::FullDisk => {
                 self.machines[victim].fill_disk(0);
-                self.work_beside(victim)?;
+                self.check_progress_without(victim)?;
             }
         }
         self.end_trouble();
-        self.get_back("after an ailment")
+        self.check_members_catch_up("after a member's fault")
     }
 
     fn limit_us(&self, limit_us: u64) -> u64 {
@@ -77,7 +78,7 @@ impl Cluster {
     }
 
     /// Waits until every member has applied what is committed now.
-    fn get_back(&mut self, when: &str) -> Result<(), Violation> {
+    fn check_members_catch_up(&mut self, when: &str) -> Result<(), Violation> {
         let goal = self.ledger.last();
         let deadline_us = self.now_us() + self.limit_us(BACK_US);
         loop {
@@ -101,7 +102,7 @@ impl Cluster {
     }
 
     /// All but the victim take a write each, and a lease that is renewed through them lives.
-    fn work_beside(&mut self, victim: Slot) -> Result<(), Violation> {
+    fn check_progress_without(&mut self, victim: Slot) -> Result<(), Violation> {
         let members = self.members();
         let others: Vec<Slot> = members.into_iter().filter(|slot| *slot != victim).collect();
         let lease = 1 << 41;
