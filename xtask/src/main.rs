@@ -47,7 +47,6 @@ usage: cargo xtask COMMAND
               --failpoints      common, e2e: run servers with failpoints; robustness always does
               --count N         robustness: number of rounds, each with new clusters and faults
               --minutes N       robustness: start new rounds for this time
-              --plain-peers     robustness: run clusters without TLS between the members
               --short           attacks: run only the short tests, which take two minutes
               --rounds N        number of restarts (kills), of changes between the servers
                                 (roundtrip, rolling), of damaged files (check), of thousands of

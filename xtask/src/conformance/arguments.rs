@@ -159,8 +159,6 @@ pub struct Arguments {
     pub last_release: Option<Release>,
     /// Run servers that were built with failpoints.
     pub failpoints: bool,
-    /// Run clusters without TLS between the members, even if the suite wants TLS.
-    pub plain_peers: bool,
     /// How often the suite runs.
     pub count: Option<u32>,
     /// After this time, the suite is not started again.
@@ -203,7 +201,6 @@ impl Arguments {
             binaries: None,
             last_release: suite.default_last_release(),
             failpoints: suite.needs_failpoints(),
-            plain_peers: false,
             count: None,
             minutes: None,
             rounds: None,
@@ -237,7 +234,6 @@ impl Arguments {
             }
             "--short" => self.short = true,
             "--failpoints" => self.failpoints = true,
-            "--plain-peers" => self.plain_peers = true,
             "--count" => self.count = Some(option.positive_number()?),
             "--minutes" => self.minutes = Some(option.positive_number()?),
             "--rounds" => self.rounds = Some(option.positive_number()?),
@@ -278,9 +274,8 @@ impl Arguments {
                 "does not use failpoints",
             ),
             (
-                (self.count.is_some() || self.minutes.is_some() || self.plain_peers)
-                    && suite != Suite::Robustness,
-                "has none of the options --count, --minutes and --plain-peers",
+                (self.count.is_some() || self.minutes.is_some()) && suite != Suite::Robustness,
+                "has none of the options --count and --minutes",
             ),
         ];
         match refusals.into_iter().find(|(is_refused, _)| *is_refused) {

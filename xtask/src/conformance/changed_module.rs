@@ -34,20 +34,6 @@ impl ChangedModule {
         fs::copy(&sums, work.join("go.sum")).map_err(Error::file(sums))?;
         Ok(ChangedModule { folder, mod_file })
     }
-
-    /// Replaces `from` by `to` in a file of the copy. `from` must occur `count` times.
-    pub fn edit(&self, file: &str, from: &str, to: &str, count: usize) -> Result<(), Error> {
-        let path = self.folder.join(file);
-        let text = fs::read_to_string(&path).map_err(Error::file(&path))?;
-        let found = text.matches(from).count();
-        if found != count {
-            return Err(Error::Unexpected {
-                what: path.display().to_string(),
-                text: format!("{from:?} occurs {found} times, not {count} times"),
-            });
-        }
-        fs::write(&path, text.replace(from, to)).map_err(Error::file(path))
-    }
 }
 
 /// Deletes everything in a folder, or creates the folder.

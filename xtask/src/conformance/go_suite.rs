@@ -46,7 +46,7 @@ pub fn run(arguments: &Arguments, binaries: &Binaries) -> Result<(), Error> {
         None => arguments.run.clone(),
     };
     let pattern = text.as_deref().map(Pattern::new).transpose()?;
-    let program = TestProgram::build(suite, None)?;
+    let program = TestProgram::build(suite)?;
     let log = work().join(format!("{}.log", suite.name()));
     let mut command = program.command(arguments, binaries, text.as_deref());
     let (results, status) = run_and_log(&mut command, &log)?;
@@ -112,21 +112,18 @@ fn package(suite: Suite) -> String {
 }
 
 impl TestProgram {
-    /// Builds the test program of a suite. `mod_file` is used instead of go.mod, if it is given.
-    pub fn build(suite: Suite, mod_file: Option<&Path>) -> Result<TestProgram, Error> {
+    /// Builds the test program of a suite.
+    pub fn build(suite: Suite) -> Result<TestProgram, Error> {
         let package = package(suite);
         let binary = work().join(format!("{}.test", suite.name()));
-        let mod_file = mod_file.map(|file| format!("-modfile={}", file.display()));
         command::run(
             go().args(["test", "-c", "-tags", "e2e"])
-                .args(&mod_file)
                 .arg("-o")
                 .arg(&binary)
                 .arg(&package),
         )?;
         let folder = command::output(
             go().args(["list", "-tags", "e2e"])
-                .args(&mod_file)
                 .args(["-f", "{{.Dir}}", &package]),
         )?;
         // If Go was installed without test2json, the first call builds it.

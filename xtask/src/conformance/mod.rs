@@ -28,7 +28,6 @@ mod go_suite;
 mod golden;
 mod passing;
 mod pattern;
-mod plain_peers;
 mod results;
 mod robustness;
 

@@ -14,7 +14,7 @@ use super::changed_module::create_empty;
 use super::go_suite::{TestProgram, run_and_log};
 use super::pattern::{Pattern, Selected};
 use super::results::{Counts, Outcome, Results};
-use super::{go, module, plain_peers, work};
+use super::{go, work};
 use crate::command;
 use crate::error::Error;
 use std::collections::BTreeMap;
@@ -28,12 +28,7 @@ const EXPLORATORY: &str = "^TestRobustnessExploratory$";
 
 /// Runs the rounds. The last line of the output has the sums of their counts.
 pub fn run(arguments: &Arguments, binaries: &Binaries) -> Result<(), Error> {
-    let mod_file = if arguments.plain_peers {
-        Some(plain_peers::prepare(&module(), &work())?)
-    } else {
-        None
-    };
-    let program = TestProgram::build(arguments.suite, mod_file.as_deref())?;
+    let program = TestProgram::build(arguments.suite)?;
     let text = arguments.run.as_deref().unwrap_or(EXPLORATORY);
     let pattern = Pattern::new(text)?;
     let kept = work().join("robustness");

@@ -35,9 +35,8 @@ fn clusters_with_another_last_release_have_separate_lists() {
 
 #[test]
 fn robustness_always_has_failpoints() {
-    let parsed =
-        parse("robustness --count 3 --minutes=5 --plain-peers").expect("a valid command line");
-    assert!(parsed.failpoints && parsed.plain_peers);
+    let parsed = parse("robustness --count 3 --minutes=5").expect("a valid command line");
+    assert!(parsed.failpoints);
     assert_eq!((parsed.count, parsed.minutes), (Some(3), Some(5)));
     assert_eq!(parsed.last_release, Some(Release::V3_6));
     assert!(!parse("e2e").expect("a valid command line").failpoints);
@@ -62,7 +61,6 @@ fn wrong_command_lines_are_refused() {
         "kills --last 3.6",
         "kills --failpoints",
         "common --count 2",
-        "e2e --plain-peers",
         "robustness --update",
         "robustness --minutes 0",
         "cases --short",
