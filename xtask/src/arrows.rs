@@ -46,19 +46,27 @@ const ARROWS: &[(&str, &[&str])] = &[
         &[
             "quorate-node",
             "quorate-transport",
+            "quorate-tls",
             "quorate-api",
             "quorate-failpoints",
             "quorate-go",
         ],
     ),
-    ("quorate-client", &["quorate-api", "quorate-go"]),
+    ("quorate-tls", &["quorate-go"]),
+    (
+        "quorate-client",
+        &["quorate-api", "quorate-tls", "quorate-go"],
+    ),
     ("quorate-go", &[]),
     ("quorate-cli", &["quorate-go"]),
     (
         "quoratectl",
-        &["quorate-cli", "quorate-client", "quorate-go"],
+        &["quorate-cli", "quorate-client", "quorate-tls", "quorate-go"],
     ),
-    ("quorate-bench", &["quorate-client", "quorate-api"]),
+    (
+        "quorate-bench",
+        &["quorate-client", "quorate-api", "quorate-tls"],
+    ),
     (
         "quorateutl",
         &[

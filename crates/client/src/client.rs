@@ -197,7 +197,7 @@ impl Client {
         Q: Message + 'static,
         A: Message + Default + 'static,
     {
-        let request = self.encode(method, &request)?;
+        let request = self.encode_within_limit(method, &request)?;
         let response = self.call_with_retries(method, request);
         self.within_time_limit(method, response).await
     }
@@ -225,7 +225,7 @@ impl Client {
         Q: Message + 'static,
         A: Message + Default + 'static,
     {
-        let request = self.encode(method, &request)?;
+        let request = self.encode_within_limit(method, &request)?;
         let mut attempts = Attempts::new(self, method);
         let mut token = self.token(None).await?;
         loop {
@@ -399,7 +399,7 @@ impl Client {
             name: token_request.user.clone(),
             password: token_request.password.clone(),
         };
-        let request = self.encode(method, &request)?;
+        let request = self.encode_within_limit(method, &request)?;
         let mut attempts = Attempts::new(self, method);
         attempts.context.has_password = false;
         loop {
@@ -443,7 +443,8 @@ impl Client {
         }
     }
 
-    fn encode(&self, method: Method, request: &impl Message) -> Result<Bytes> {
+    /// Encodes the request of a unary or server streaming call, unless it is larger than the options allow.
+    fn encode_within_limit(&self, method: Method, request: &impl Message) -> Result<Bytes> {
         let (length, most) = (request.encoded_len(), self.shared.options.request_bytes_max);
         if length > most {
             return Err(Error::Status {

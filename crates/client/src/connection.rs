@@ -22,7 +22,6 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::net::UnixStream;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tonic::body::Body;
 
@@ -103,7 +102,7 @@ impl Dialer {
         let (files, name) = (files.clone(), self.server_name(files));
         // Reading files can block, so a blocking thread does it.
         let read = tokio::task::spawn_blocking(move || tls::configuration(&files, protocol));
-        let configuration: Arc<ClientConfig> = read
+        let (configuration, verifier) = read
             .await
             .map_err(|error| error.to_string())?
             .map_err(|error| chain(&error))?;
@@ -111,7 +110,7 @@ impl Dialer {
         let secured = TlsConnector::from(configuration)
             .connect(name, plain)
             .await
-            .map_err(|error| format!("TLS handshake: {error}"))?;
+            .map_err(|error| format!("TLS handshake: {}", verifier.explain(&error)))?;
         Ok(Box::new(secured))
     }
 

@@ -33,7 +33,7 @@ pub struct Options {
     pub credentials: Option<Credentials>,
     /// Whether every call fails if the member that serves it has no leader (metadata `hasleader`).
     pub require_leader: bool,
-    /// The largest request that is sent, in bytes.
+    /// The largest request of a unary or server streaming call, in bytes.
     pub request_bytes_max: usize,
     /// The largest response that is accepted, in bytes.
     pub response_bytes_max: usize,

@@ -131,8 +131,8 @@ fn unusable(error: Error, options: &Options) -> Exit {
         Error::Tls { file, .. } if ca_file.is_some_and(|ca| ca.as_os_str() == file.as_str()) => {
             Exit::error(error)
         }
-        Error::Tls { reason, .. } if reason.contains("KeyMismatch") => {
-            Exit::bad_arguments("tls: private key does not match public key")
+        Error::Tls { reason, .. } if reason == quorate_tls::KEY_MISMATCH => {
+            Exit::bad_arguments(reason)
         }
         Error::Tls { .. } => Exit::bad_arguments(error),
         _ => Exit::new(exit::BAD_CONNECTION, Failure::from(error)),

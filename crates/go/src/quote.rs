@@ -16,6 +16,12 @@ pub fn quote(bytes: &[u8]) -> String {
     out
 }
 
+/// A list of strings as `%q` prints it.
+pub fn quote_list(texts: &[String]) -> String {
+    let quoted: Vec<String> = texts.iter().map(|text| quote(text.as_bytes())).collect();
+    format!("[{}]", quoted.join(" "))
+}
+
 fn escape(c: char, out: &mut String) {
     let short = match c {
         '"' => "\\\"",

@@ -10,12 +10,16 @@ mod http;
 mod http_response;
 pub mod logging;
 mod metrics;
+mod names;
 mod peer_api;
 mod peers;
 mod request_log;
 pub mod server;
 mod services;
+mod strangers;
+mod task;
 #[cfg(test)]
 mod testing;
+mod tls;
 
 use quorate_transport as transport;

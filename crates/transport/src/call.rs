@@ -7,7 +7,7 @@ use bytes::Bytes;
 use http::HeaderMap;
 use std::cell::{Cell, OnceCell};
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 pub struct Peer {
     /// Where it connects from.
     pub address: PeerAddress,
-    /// Who it proved to be, on connections that can tell.
+    /// What the client has proved; `None` on a connection without TLS.
     pub tls: Option<TlsIdentity>,
 }
 
@@ -28,6 +28,16 @@ pub enum PeerAddress {
     Tcp(SocketAddr),
     /// A unix socket, whose clients have no names.
     Unix,
+}
+
+impl PeerAddress {
+    /// The IP address, unless the client has come through a unix socket.
+    pub fn ip(&self) -> Option<IpAddr> {
+        match self {
+            PeerAddress::Tcp(address) => Some(address.ip()),
+            PeerAddress::Unix => None,
+        }
+    }
 }
 
 impl fmt::Display for PeerAddress {
@@ -42,7 +52,7 @@ impl fmt::Display for PeerAddress {
 /// What a verified client certificate says.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsIdentity {
-    /// The subject's common name.
+    /// The subject's common name; empty if it has none, or no certificate was asked for.
     pub common_name: String,
 }
 

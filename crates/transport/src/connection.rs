@@ -441,7 +441,10 @@ impl<T: Duplex> Connection<T> {
                 let slot = self.take_slot();
                 head::copy_uri(&mut parts);
                 parts.extensions.insert(self.peer.clone());
-                let plain = PlainRequest::open(parts, incoming, respond, head, &self.round);
+                let mut plain = PlainRequest::open(parts, incoming, respond, head, &self.round);
+                if self.draining {
+                    plain.stop();
+                }
                 self.mind(plain.deadline());
                 self.slots[slot as usize].entry = Some(Entry::Plain(Box::new(plain)));
                 self.move_slot(slot);
@@ -624,7 +627,11 @@ impl<T: Duplex> Connection<T> {
         for (slot, place) in (0..).zip(&mut self.slots) {
             let progress = match &mut place.entry {
                 Some(Entry::Call(stream)) => stream.stop(&mut self.round),
-                Some(Entry::Plain(request)) => request.stop(),
+                Some(Entry::Plain(request)) => {
+                    request.stop();
+                    place.waker.waker().wake_by_ref();
+                    continue;
+                }
                 Some(Entry::Postponed(_)) | None => continue,
             };
             if progress == Progress::Ended {

@@ -153,10 +153,12 @@ impl<T: Duplex> Link<T> {
                 }
             }
         }
-        self.blocked = false;
         self.written = 0;
         give_back(std::mem::take(&mut self.gathered));
-        Pin::new(&mut self.socket).poll_flush(cx)
+        // TLS may have taken bytes that the socket below it has no room for.
+        let flush = Pin::new(&mut self.socket).poll_flush(cx);
+        self.blocked = flush.is_pending();
+        flush
     }
 
     /// Whether the peer does not read what it is sent.

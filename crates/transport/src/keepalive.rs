@@ -15,7 +15,8 @@ const IDLE_PING_INTERVAL: Duration = Duration::from_secs(2 * 60 * 60);
 /// When to ping, and when to take a silent peer for dead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Keepalive {
-    /// Least time between a client's pings while it has streams (`--grpc-keepalive-min-time`).
+    /// Least time between a client's pings while it has streams (`--grpc-keepalive-min-time`). Zero allows
+    /// all pings, also without streams.
     pub min_time: Duration,
     /// Silence after which the server pings (`--grpc-keepalive-interval`).
     pub interval: Duration,
@@ -92,7 +93,7 @@ impl PingPolicy {
     /// A ping came.
     pub fn ping(&mut self, now: Instant, active_streams: usize) -> Verdict {
         let last = self.last.replace(now);
-        if std::mem::take(&mut self.forgiven) {
+        if std::mem::take(&mut self.forgiven) || self.min_time.is_zero() {
             self.strikes = 0;
             return Verdict::Fine;
         }

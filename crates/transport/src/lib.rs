@@ -36,6 +36,7 @@ mod responder;
 mod round;
 mod service;
 mod sink;
+mod socket;
 mod status;
 mod stream;
 mod wakers;
@@ -47,14 +48,13 @@ pub use header_log::asked_for as headers_asked_for;
 pub use inbox::WakeBatch;
 pub use io::Duplex;
 pub use keepalive::Keepalive;
-pub use limits::{HELD_BYTES_MAX, Limit, Limits, RESERVED_DESCRIPTORS, STREAMS_MAX, is_reserved};
+pub use limits::{HELD_BYTES_MAX, Limit, Limits, RESERVED_DESCRIPTORS, STREAMS_MAX};
 pub use responder::{Answered, Responder};
 pub use service::{
     Ended, HttpBodyError, HttpReply, HttpRequest, HttpResponse, LongResponse, Lookup, MethodId,
     MethodKind, Reply, Service, StreamHandler,
 };
 pub use sink::{Held, SINK_LIMIT_BYTES, StreamMessages, StreamSink};
+pub use socket::{Accepted, Acceptor, Listener, Secure, Secured, Socket};
 pub use status::{Code, Status};
-pub use worker::{
-    BoxableDuplex, BoxedDuplex, Endpoint, Listener, Secure, Secured, Socket, Transport, serve,
-};
+pub use worker::{Endpoint, Transport, serve};

@@ -20,6 +20,9 @@ pub struct Limits {
     /// Whether HTTP/2 requests that are not gRPC are served as HTTP. Otherwise they get 415, as
     /// etcd answers them on ports without TLS.
     pub plain_http2: bool,
+    /// Whether the port serves HTTP to clients with TLS. etcd leaves such connections to Go's HTTP server, which takes
+    /// any request over HTTP/2, and pings as often as a client likes.
+    pub http_with_tls: bool,
     /// Whether the headers of requests are written to standard error.
     pub headers_shown: bool,
     /// Most bytes of a request's headers, counted as HTTP/2 does: with 32 for each field.
@@ -54,7 +57,7 @@ pub const RESERVED_DESCRIPTORS: u64 = 150;
 
 /// Whether a socket has taken one of the [`RESERVED_DESCRIPTORS`], so that it is to be closed. The system
 /// gives out the lowest descriptor that is free.
-pub fn is_reserved(socket: &impl AsRawFd) -> bool {
+pub(crate) fn is_reserved(socket: &impl AsRawFd) -> bool {
     // Asked each time: it can be changed from outside.
     let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
     let descriptor = u64::try_from(socket.as_raw_fd()).expect("an open socket has a descriptor");
@@ -77,6 +80,7 @@ impl Default for Limits {
             streams_max: 0,
             keepalive: Keepalive::default(),
             plain_http2: false,
+            http_with_tls: false,
             headers_shown: false,
             head_bytes_max: 64 << 10,
             open_heads_bytes_max: 128 << 20,
@@ -91,6 +95,15 @@ impl Default for Limits {
 }
 
 impl Limits {
+    /// The limits of a connection that has TLS.
+    pub(crate) fn with_tls(mut self) -> Limits {
+        if self.http_with_tls {
+            self.plain_http2 = true;
+            self.keepalive.min_time = Duration::ZERO;
+        }
+        self
+    }
+
     /// Most streams of a connection.
     pub(crate) fn streams(&self) -> u32 {
         match self.streams_max {

@@ -6,15 +6,17 @@ use crate::incoming::{Incoming, Reset};
 use crate::limits::Limit;
 use crate::round::{Progress, Round};
 use crate::service::{HttpBodyError, HttpReply, LongResponse};
+use crate::sink::SINK_LIMIT_BYTES;
 use bytes::{BufMut, Bytes, BytesMut};
 use h2::server::SendResponse;
 use h2::{Reason, SendStream};
-use http::{Response, StatusCode, request};
+use http::header::{CONTENT_LENGTH, DATE};
+use http::{HeaderMap, Method, Response, StatusCode, request};
 use http_body::Body as _;
 use http_body_util::combinators::UnsyncBoxBody;
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 enum State {
     /// The request's body comes in, until this time.
@@ -42,6 +44,9 @@ pub(crate) struct PlainRequest {
     /// When the client last took something of the response, or there was something to take again.
     taken: Instant,
     stalled_time_max: Duration,
+    /// The method is HEAD: the response goes without its body.
+    is_head: bool,
+    is_stopping: bool,
 }
 
 impl PlainRequest {
@@ -56,6 +61,8 @@ impl PlainRequest {
         PlainRequest {
             respond,
             incoming,
+            is_head: parts.method == Method::HEAD,
+            is_stopping: false,
             state: State::Collecting(Some(parts), BytesMut::new(), until),
             _head: head,
             body: round.account.charge(Kind::Assembling, 0),
@@ -91,19 +98,27 @@ impl PlainRequest {
         self.refuse(StatusCode::REQUEST_TIMEOUT)
     }
 
-    /// The server stops. An endless response has its end now.
-    pub fn stop(&mut self) -> Progress {
-        match &mut self.state {
-            State::Sending(send, ..) if self.long.ends_at_stop() => {
-                drop(send.send_data(Piece::default(), true));
-                Progress::Ended
-            }
-            _ => Progress::Open,
-        }
+    /// The server stops. An endless response ends once the part that is at hand was sent.
+    pub fn stop(&mut self) {
+        self.is_stopping = true;
     }
 
     /// Does all that can be done now.
     pub fn poll(&mut self, cx: &mut Context<'_>, slot: u32, round: &mut Round) -> Progress {
+        let progress = self.advance(cx, slot, round);
+        // The body is not asked while the client takes nothing, so its sink counts as full.
+        let is_blocked =
+            matches!(&self.state, State::Sending(_, _, pending) if !pending.is_empty());
+        let queued = if is_blocked && self.long.has_sink() {
+            SINK_LIMIT_BYTES
+        } else {
+            0
+        };
+        self.held.resize(self.long.held_bytes() + queued);
+        progress
+    }
+
+    fn advance(&mut self, cx: &mut Context<'_>, slot: u32, round: &mut Round) -> Progress {
         loop {
             match &mut self.state {
                 State::Collecting(parts, body, _) => {
@@ -141,12 +156,8 @@ impl PlainRequest {
                     };
                     let (mut parts, body) = response.into_parts();
                     self.long = parts.extensions.remove().unwrap_or_default();
-                    self.held.resize(self.long.held_bytes());
-                    // HTTP/2 has no words for these.
-                    for name in ["connection", "transfer-encoding", "keep-alive", "upgrade"] {
-                        parts.headers.remove(name);
-                    }
-                    let ended = body.is_end_stream();
+                    complete_headers(&mut parts.headers, body.size_hint().exact());
+                    let ended = body.is_end_stream() || self.is_head;
                     match self
                         .respond
                         .send_response(Response::from_parts(parts, ()), ended)
@@ -157,8 +168,10 @@ impl PlainRequest {
                 }
                 State::Sending(send, body, pending) => {
                     if pending.is_empty() {
-                        let frame = Pin::new(body).poll_frame(cx);
-                        self.held.resize(self.long.held_bytes());
+                        let frame = match self.is_stopping && self.long.ends_at_stop() {
+                            true => Poll::Ready(None),
+                            false => Pin::new(body).poll_frame(cx),
+                        };
                         self.taken = round.now;
                         match frame {
                             Poll::Pending => {
@@ -222,4 +235,16 @@ impl PlainRequest {
         drop(self.respond.send_response(response, true));
         Progress::Ended
     }
+}
+
+/// Adds the headers that hyper adds in HTTP/1, and removes those that HTTP/2 forbids.
+fn complete_headers(headers: &mut HeaderMap, body_len: Option<u64>) {
+    for name in ["connection", "transfer-encoding", "keep-alive", "upgrade"] {
+        headers.remove(name);
+    }
+    if let Some(len) = body_len {
+        headers.insert(CONTENT_LENGTH, len.into());
+    }
+    let date = httpdate::fmt_http_date(SystemTime::now());
+    headers.insert(DATE, date.try_into().expect("a date is ASCII"));
 }

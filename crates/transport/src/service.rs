@@ -64,15 +64,24 @@ pub type HttpResponse = http::Response<UnsyncBoxBody<Bytes, HttpBodyError>>;
 pub struct LongResponse {
     held_bytes: Arc<AtomicUsize>,
     ends_at_stop: bool,
+    has_sink: bool,
 }
 
 impl LongResponse {
-    /// A response that goes on until the client or the server ends it. When the server stops it is complete,
+    /// A response with the messages of a [`StreamSink`], which fills while the client takes nothing.
+    pub fn of_stream() -> LongResponse {
+        LongResponse {
+            has_sink: true,
+            ..LongResponse::default()
+        }
+    }
+
+    /// A stream that goes on until the client or the server ends it. When the server stops it is complete,
     /// while others are finished first.
     pub fn endless() -> LongResponse {
         LongResponse {
             ends_at_stop: true,
-            ..LongResponse::default()
+            ..LongResponse::of_stream()
         }
     }
 
@@ -84,6 +93,10 @@ impl LongResponse {
 
     pub(crate) fn held_bytes(&self) -> usize {
         self.held_bytes.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn has_sink(&self) -> bool {
+        self.has_sink
     }
 
     pub(crate) fn ends_at_stop(&self) -> bool {

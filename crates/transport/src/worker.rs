@@ -3,29 +3,25 @@
 //!
 //! Invariants:
 //! - A connection stays on the worker that it was given to.
-//! - A listener's accept loop never ends for an error that the next connection may not have.
 //! - Connections leave [`crate::RESERVED_DESCRIPTORS`] to the rest of the process.
 
 use crate::account::{Pool, Relief};
-use crate::call::{Peer, PeerAddress};
+use crate::call::Peer;
 use crate::connection::{self, Serving};
 use crate::http1;
 use crate::inbox::{Inbox, Message, Post};
 use crate::io::{Duplex, read_preface};
-use crate::limits::{HELD_BYTES_MAX, Limit, Limits, is_reserved};
+use crate::limits::{HELD_BYTES_MAX, Limit, Limits};
 use crate::service::Service;
+use crate::socket::{Accepted, Acceptor, Listener, Secure};
 use std::convert::Infallible;
 use std::future::{Future, poll_fn};
 use std::io;
-use std::net;
-use std::os::unix;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::task::Poll;
 use std::thread;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::error::Elapsed;
@@ -40,30 +36,8 @@ const RELIEF_INTERVAL: Duration = Duration::from_millis(50);
 /// Connections that may wait for a worker to take them.
 const HANDOVER_QUEUE: usize = 1024;
 
-/// A connected socket.
-pub enum Socket {
-    /// TCP.
-    Tcp(TcpStream),
-    /// A unix socket.
-    Unix(UnixStream),
-}
-
-/// A transport over a socket, such as TLS makes.
-pub type BoxedDuplex = Box<dyn BoxableDuplex>;
-
-/// A [`Duplex`] that can be boxed.
-pub trait BoxableDuplex: Duplex {}
-
-impl<T: Duplex> BoxableDuplex for T {}
-
-/// What a [`Secure`] handshake comes to.
-pub type Secured = Pin<Box<dyn Future<Output = io::Result<(BoxedDuplex, Peer)>>>>;
-
-/// Makes a transport of a connected socket: the seam for TLS.
-pub trait Secure: Send + Sync + 'static {
-    /// Shakes hands. `peer` is what is known of the client so far.
-    fn secure(&self, socket: Socket, peer: Peer) -> Secured;
-}
+/// Interval of TCP's own probes of a silent client, which etcd's listeners set too.
+const TCP_KEEPALIVE: Duration = Duration::from_secs(30);
 
 /// What a listener serves, and how.
 #[derive(Clone)]
@@ -74,14 +48,6 @@ pub struct Endpoint {
     pub limits: Arc<Limits>,
     /// How sockets are secured; not at all if `None`.
     pub secure: Option<Arc<dyn Secure>>,
-}
-
-/// A socket that listens.
-pub enum Listener {
-    /// TCP.
-    Tcp(net::TcpListener),
-    /// A unix socket.
-    Unix(unix::net::UnixListener),
 }
 
 type Task = Box<dyn FnOnce() + Send>;
@@ -130,10 +96,7 @@ impl Transport {
 
     /// Accepts connections until [`Transport::stop_listening`].
     pub fn listen(&self, listener: Listener, endpoint: Endpoint) -> io::Result<()> {
-        match &listener {
-            Listener::Tcp(listener) => listener.set_nonblocking(true)?,
-            Listener::Unix(listener) => listener.set_nonblocking(true)?,
-        }
+        listener.set_nonblocking()?;
         let stopped = self.stop_listening.subscribe();
         let workers: Vec<_> = self
             .workers
@@ -266,17 +229,6 @@ async fn work(
     }
 }
 
-enum Accepting {
-    Tcp(TcpListener),
-    Unix(UnixListener),
-}
-
-/// A socket on its way from the accept loop to its worker, outside of any runtime.
-enum Loose {
-    Tcp(net::TcpStream, net::SocketAddr),
-    Unix(unix::net::UnixStream),
-}
-
 async fn accept_all(
     listener: Listener,
     endpoint: Endpoint,
@@ -284,41 +236,26 @@ async fn accept_all(
     first: usize,
     mut stopped: watch::Receiver<bool>,
 ) {
-    let accepting = match listener {
-        Listener::Tcp(listener) => TcpListener::from_std(listener).map(Accepting::Tcp),
-        Listener::Unix(listener) => UnixListener::from_std(listener).map(Accepting::Unix),
-    };
-    let accepting = accepting.expect("a nonblocking listener can be registered with the runtime");
-    let mut pause = Duration::ZERO;
+    let acceptor = Acceptor::new(listener);
     for turn in first.. {
         let accepted = tokio::select! {
-            accepted = accept(&accepting) => accepted,
+            accepted = acceptor.accept() => accepted,
             _ = stopped.wait_for(|stopped| *stopped) => return,
         };
-        let loose = match accepted {
-            Ok(loose) => loose,
-            Err(_) => {
-                // Out of descriptors, most likely. The pause is net/http's.
-                pause = (pause * 2).clamp(Duration::from_millis(5), Duration::from_secs(1));
-                sleep(pause).await;
-                continue;
-            }
-        };
-        let reserved = match &loose {
-            Loose::Tcp(socket, _) => is_reserved(socket),
-            Loose::Unix(socket) => is_reserved(socket),
-        };
-        if reserved {
+        if accepted.has_reserved_descriptor() {
             // The client finds another member sooner than it would by waiting.
-            drop(loose);
+            drop(accepted);
             Limit::Descriptors.count();
             continue;
         }
-        pause = Duration::ZERO;
         let (tasks, state) = &workers[turn % workers.len()];
         let (endpoint, state) = (endpoint.clone(), state.clone());
         let task: Task = Box::new(move || {
-            spawn_local(serve_loose(loose, endpoint, state));
+            spawn_local(async move {
+                // The client has hung up, or its handshake has failed and was logged.
+                let _unserved = serve_accepted(accepted, endpoint, &state).await;
+                state.ended.notify_one();
+            });
         });
         if tasks.send(task).await.is_err() {
             return;
@@ -326,74 +263,16 @@ async fn accept_all(
     }
 }
 
-async fn accept(accepting: &Accepting) -> io::Result<Loose> {
-    match accepting {
-        Accepting::Tcp(listener) => {
-            let (socket, address) = listener.accept().await?;
-            Ok(Loose::Tcp(socket.into_std()?, address))
-        }
-        Accepting::Unix(listener) => Ok(Loose::Unix(listener.accept().await?.0.into_std()?)),
-    }
-}
-
-async fn serve_loose(loose: Loose, endpoint: Endpoint, state: Arc<WorkerState>) {
-    // A client that is gone before it was served leaves nobody to tell.
-    let _gone = match loose {
-        Loose::Tcp(socket, address) => serve_tcp(socket, address, endpoint, &state).await,
-        Loose::Unix(socket) => serve_unix(socket, endpoint, &state).await,
-    };
-    state.ended.notify_one();
-}
-
-async fn serve_tcp(
-    socket: net::TcpStream,
-    address: net::SocketAddr,
-    endpoint: Endpoint,
+async fn serve_accepted(
+    accepted: Accepted,
+    mut endpoint: Endpoint,
     state: &WorkerState,
 ) -> io::Result<()> {
-    socket.set_nodelay(true)?;
-    rustix::net::sockopt::set_socket_keepalive(&socket, true)?;
-    rustix::net::sockopt::set_tcp_keepidle(&socket, TCP_KEEPALIVE)?;
-    rustix::net::sockopt::set_tcp_keepintvl(&socket, TCP_KEEPALIVE)?;
-    let socket = TcpStream::from_std(socket)?;
-    let peer = Peer {
-        address: PeerAddress::Tcp(address),
-        tls: None,
-    };
-    match endpoint.secure.clone() {
-        None => serve_stream(socket, peer, endpoint, state).await,
-        Some(secure) => serve_secured(&*secure, Socket::Tcp(socket), peer, endpoint, state).await,
+    let opening = accepted.open(TCP_KEEPALIVE, endpoint.secure.as_deref());
+    let (socket, peer) = in_time(&endpoint.limits, opening).await??;
+    if peer.tls.is_some() {
+        endpoint.limits = Arc::new(endpoint.limits.with_tls());
     }
-}
-
-/// Interval of TCP's own probes of a silent peer, which etcd's listeners set too.
-const TCP_KEEPALIVE: Duration = Duration::from_secs(30);
-
-async fn serve_unix(
-    socket: unix::net::UnixStream,
-    endpoint: Endpoint,
-    state: &WorkerState,
-) -> io::Result<()> {
-    let socket = UnixStream::from_std(socket)?;
-    let peer = Peer {
-        address: PeerAddress::Unix,
-        tls: None,
-    };
-    match endpoint.secure.clone() {
-        None => serve_stream(socket, peer, endpoint, state).await,
-        Some(secure) => serve_secured(&*secure, Socket::Unix(socket), peer, endpoint, state).await,
-    }
-}
-
-async fn serve_secured(
-    secure: &dyn Secure,
-    socket: Socket,
-    peer: Peer,
-    endpoint: Endpoint,
-    state: &WorkerState,
-) -> io::Result<()> {
-    let handshake = secure.secure(socket, peer);
-    let (socket, peer) = in_time(&endpoint.limits, handshake).await??;
     serve_stream(socket, peer, endpoint, state).await
 }
 

@@ -42,7 +42,7 @@ fn a_request_that_is_too_large_is_not_sent() {
         name: "abc".to_owned(),
         password: String::new(),
     };
-    match client.encode(Method::AuthAuthenticate, &large) {
+    match client.encode_within_limit(Method::AuthAuthenticate, &large) {
         Err(Error::Status { code: 8, text, .. }) => assert!(text.ends_with("(5 vs. 1)")),
         other => panic!("{other:?}"),
     }

@@ -38,6 +38,7 @@ pub const GROUPS: &[Group] = &[
         title: "Authentication commands",
         commands: &[
             commands::auth::command,
+            commands::cert::command,
             commands::role::command,
             commands::user::command,
         ],

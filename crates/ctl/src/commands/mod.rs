@@ -3,6 +3,7 @@
 pub mod about;
 pub mod alarm;
 pub mod auth;
+pub mod cert;
 pub mod check;
 pub mod compaction;
 pub mod defrag;
@@ -49,6 +50,7 @@ pub async fn run(invocation: &Invocation) -> Result<(), Exit> {
         ["elect"] => elect::run(invocation).await,
         ["lock"] => lock::run(invocation).await,
         ["auth", name] => auth::run(name, invocation).await,
+        ["cert", name] => cert::run(name, invocation),
         ["role", name] => role::run(name, invocation).await,
         ["user", name] => user::run(name, invocation).await,
         ["check", "perf"] => check::perf(invocation).await,

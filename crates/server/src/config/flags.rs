@@ -15,8 +15,7 @@ use tracing::Level;
 /// Flags of something that this server does not have. The text of such a flag says what.
 pub const WITHOUT_EFFECT: &str = "Taken, and without effect here";
 
-/// Flags that are refused when they are set: nobody should believe in a certificate that is not
-/// used.
+/// Flags that are refused when they are set: nobody should rely on a setting that is not used.
 pub const NOT_SERVED: &str = "Known, and refused when set, since they are not served yet";
 
 /// A line of the table.
@@ -119,6 +118,34 @@ flags! {
         listen_peer_urls: Vec<Url> = "http://localhost:2380", "where peers are listened to";
         initial_advertise_peer_urls: Vec<Url> = "http://localhost:2380", "peer URLs that other members are told";
     }
+    "TLS for clients; changed files are used without a restart" => {
+        cert_file: Option<PathBuf> = "", "certificate for https and unixs client URLs, followed by its intermediates";
+        key_file: Option<PathBuf> = "", "private key of --cert-file";
+        trusted_ca_file: Option<PathBuf> = "", "CAs; every client must show a certificate of one of them";
+        client_cert_auth: bool = "false", "demand a certificate of every client; without --trusted-ca-file, the system's CAs count";
+        client_crl_file: Option<PathBuf> = "", "list of revoked client certificates";
+        client_cert_allowed_hostname: Vec<String> = "", "a client's certificate must be valid for one of these hosts";
+        auto_tls: bool = "false", "generate a self-signed certificate for the client URLs: encrypts, and proves nothing";
+    }
+    "TLS between members; changed files are used without a restart" => {
+        peer_cert_file: Option<PathBuf> = "", "certificate for https peer URLs, followed by its intermediates";
+        peer_key_file: Option<PathBuf> = "", "private key of --peer-cert-file";
+        peer_client_cert_file: Option<PathBuf> = "", "certificate for connections to other members, in place of --peer-cert-file";
+        peer_client_key_file: Option<PathBuf> = "", "private key of --peer-client-cert-file";
+        peer_trusted_ca_file: Option<PathBuf> = "", "CAs; every member must show a certificate of one of them";
+        peer_client_cert_auth: bool = "false", "demand a certificate at the peer port; without --peer-trusted-ca-file, the system's CAs count";
+        peer_crl_file: Option<PathBuf> = "", "list of revoked certificates of members";
+        peer_cert_allowed_cn: Vec<String> = "", "a member's certificate must have one of these common names";
+        peer_cert_allowed_hostname: Vec<String> = "", "a member's certificate must be valid for one of these hosts";
+        peer_skip_client_san_verification: bool = "false", "accept members from addresses that their certificates do not name";
+        peer_auto_tls: bool = "false", "generate a self-signed certificate for the peer URLs: encrypts, and proves nothing";
+    }
+    "TLS at all ports" => {
+        tls_min_version: String = "TLS1.2", "TLS1.2 or TLS1.3";
+        tls_max_version: String = "", "TLS1.2 or TLS1.3";
+        cipher_suites: Vec<String> = "", "cipher suites of TLS 1.2, by Go's names";
+        self_signed_cert_validity: u64 = "1", "years for which generated certificates are valid";
+    }
     "Beginning a cluster" => {
         initial_cluster: String = "", "members of a new cluster, as NAME=URL,...";
         initial_cluster_state: ClusterState = "new", "new, or existing to join";
@@ -188,10 +215,8 @@ flags! {
         discovery_insecure_skip_tls_verify: bool = "false", "no discovery";
         discovery_fallback: Fallback = "exit", "no discovery";
         v2_deprecation: V2Stages = "write-only", "there is no v2 API";
-        peer_skip_client_san_verification: bool = "false", "no peer TLS";
-        self_signed_cert_validity: u64 = "1", "no generated certificates";
-        tls_min_version: String = "TLS1.2", "no TLS";
-        tls_max_version: String = "", "no TLS";
+        client_cert_file: Option<PathBuf> = "", "the JSON gateway opens no connection to its own member";
+        client_key_file: Option<PathBuf> = "", "the JSON gateway opens no connection to its own member";
         auth_token: String = "simple", "no authentication";
         bcrypt_cost: u64 = "10", "no authentication";
         auth_token_ttl: u64 = "300", "no authentication";
@@ -216,26 +241,6 @@ flags! {
         discovery_proxy: String = "";
         discovery_srv: String = "";
         discovery_srv_name: String = "";
-        cert_file: String = "";
-        key_file: String = "";
-        client_cert_auth: bool = "false";
-        client_cert_file: String = "";
-        client_key_file: String = "";
-        client_crl_file: String = "";
-        client_cert_allowed_hostname: String = "";
-        trusted_ca_file: String = "";
-        auto_tls: bool = "false";
-        peer_cert_file: String = "";
-        peer_key_file: String = "";
-        peer_client_cert_auth: bool = "false";
-        peer_client_cert_file: String = "";
-        peer_client_key_file: String = "";
-        peer_trusted_ca_file: String = "";
-        peer_cert_allowed_cn: String = "";
-        peer_cert_allowed_hostname: String = "";
-        peer_auto_tls: bool = "false";
-        peer_crl_file: String = "";
-        cipher_suites: String = "";
         enable_pprof: bool = "false";
         enable_log_rotation: bool = "false";
         log_rotation_config_json: String = "";

@@ -79,11 +79,7 @@ impl Value for FeatureGates {
                 "ALPHA" => "AllAlpha",
                 _ => "AllBeta",
             };
-            // A gate that is not supported yet is refused by its name, and stays off when its stage is on.
-            let whole_stage = set
-                .get(whole_stage)
-                .filter(|_| row.name != "SetMemberLocalAddr");
-            let value = set.get(row.name).or(whole_stage);
+            let value = set.get(row.name).or(set.get(whole_stage));
             *is_on = value.copied().unwrap_or(row.default);
         }
         Ok(gates)
@@ -109,7 +105,7 @@ mod tests {
             on("LeaseCheckpoint = true,,AllBeta=false,FastLeaseKeepAlive=1"),
             ["FastLeaseKeepAlive", "LeaseCheckpoint"]
         );
-        assert_eq!(on("AllAlpha=true,PriorityRequest=false").len(), 8);
+        assert_eq!(on("AllAlpha=true,PriorityRequest=false").len(), 9);
         let gates = FeatureGates::parse("LeaseCheckpoint=true").unwrap();
         assert!(gates.is_on(Gate::LeaseCheckpoint));
         assert!(!gates.is_on(Gate::LeaseCheckpointPersist));

@@ -21,6 +21,7 @@ use crate::auto_compaction::Retention;
 use flags::FLAGS;
 use quorate_go::peer_urls::{InitialCluster, texts};
 use quorate_go::url::{Address, Url};
+use quorate_tls::{Protocol, ProtocolError};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use values::Fallback;
@@ -112,10 +113,8 @@ impl Config {
         self.check_timings()?;
         self.check_listeners()?;
         self.check_flags_without_effect()?;
+        self.tls_protocol().map_err(|error| error.to_string())?;
         let gates = &self.feature_gates;
-        if gates.is_on(Gate::SetMemberLocalAddr) {
-            return Err("feature gate SetMemberLocalAddr is not supported yet".to_owned());
-        }
         if gates.is_on(Gate::LeaseCheckpointPersist) && !gates.is_on(Gate::LeaseCheckpoint) {
             return Err(
                 "enabling feature gate LeaseCheckpointPersist requires enabling feature gate \
@@ -124,6 +123,15 @@ impl Config {
             );
         }
         Ok(())
+    }
+
+    /// The versions of TLS and the cipher suites of all ports.
+    pub(crate) fn tls_protocol(&self) -> Result<Protocol, ProtocolError> {
+        Protocol::new(
+            &self.tls_min_version,
+            &self.tls_max_version,
+            &self.cipher_suites,
+        )
     }
 
     fn check_timings(&self) -> Result<(), String> {
@@ -168,6 +176,16 @@ impl Config {
                 return Err(format!("expected IP in URL for binding ({url})"));
             }
         }
+        let serves_grpc = |url: &&Url| {
+            self.listen_client_urls
+                .iter()
+                .any(|other| other.address() == url.address())
+        };
+        if let Some(url) = self.listen_client_http_urls.iter().find(serves_grpc) {
+            return Err(format!(
+                "cannot bind both --listen-client-urls and --listen-client-http-urls on the same url {url}"
+            ));
+        }
         let no_host = |urls: &[Url]| {
             let url = urls
                 .iter()
@@ -202,19 +220,6 @@ impl Config {
         if self.discovery_fallback == Fallback::Proxy {
             let fallback = "--discovery-fallback can't be configured as \"proxy\"";
             return Err(format!("v2 proxy is deprecated, and {fallback}"));
-        }
-        let (min, max) = (&self.tls_min_version, &self.tls_max_version);
-        for version in [min, max] {
-            if !matches!(version.as_str(), "" | "TLS1.2" | "TLS1.3") {
-                return Err(format!(
-                    "unexpected TLS version {version:?} (must be one of: TLS1.2, TLS1.3)"
-                ));
-            }
-        }
-        if !max.is_empty() && min > max {
-            return Err(format!(
-                "min version ({min}) is greater than max version ({max})"
-            ));
         }
         if !matches!(self.auth_token.as_str(), "" | "simple") {
             return Err(format!(

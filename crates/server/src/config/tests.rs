@@ -58,14 +58,17 @@ fn unknown_and_unserved_flags_are_refused() {
         (&["word"], invalid("\"word\" is not a valid flag")),
         (&["--name"], usage("flag needs an argument: -name")),
         (
-            &["--cert-file=x"],
-            invalid("--cert-file is not supported yet"),
+            &["--discovery-srv=x"],
+            invalid("--discovery-srv is not supported yet"),
         ),
-        (&["--auto-tls"], invalid("--auto-tls is not supported yet")),
+        (
+            &["--enable-pprof"],
+            invalid("--enable-pprof is not supported yet"),
+        ),
     ] {
         assert_eq!(parse(arguments).unwrap_err(), why);
     }
-    assert!(parse(&["--auto-tls=false", "--cert-file="]).is_ok());
+    assert!(parse(&["--enable-pprof=false", "--discovery-srv="]).is_ok());
 }
 
 #[test]
@@ -229,8 +232,8 @@ fn flags_that_do_not_go_together_are_refused() {
              LeaseCheckpoint",
         ),
         (
-            &["--feature-gates=SetMemberLocalAddr=true"],
-            "feature gate SetMemberLocalAddr is not supported yet",
+            &["--listen-client-http-urls=https://localhost:2379"],
+            "cannot bind both --listen-client-urls and --listen-client-http-urls on the same url https://localhost:2379",
         ),
         (
             &["--auto-compaction-mode="],

@@ -1,4 +1,4 @@
-//! Reads the URLs in flags by etcd's rules, and refuses those that need TLS.
+//! Reads the URLs in flags by etcd's rules.
 
 use quorate_go::peer_urls::{InitialCluster, parse_flag, parse_urls};
 use quorate_go::url::Url;
@@ -7,9 +7,6 @@ use quorate_go::url::Url;
 pub fn parse(value: &str) -> Result<Vec<Url>, String> {
     let urls = parse_flag(value).map_err(|error| error.to_string())?;
     for url in &urls {
-        if url.is_secure() {
-            return Err(format!("TLS is not supported yet: {url}"));
-        }
         if url.address().is_none() {
             return Err(format!("the port is no number below 65536: {url}"));
         }
@@ -41,21 +38,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls_must_lead_to_a_socket_without_tls() {
+    fn urls_must_lead_to_a_socket() {
         for fine in [
             "",
+            "https://h:1",
             "http://[::1]:80",
             "unix://localhost:1,http://127.0.0.1:2379",
         ] {
             assert!(parse(fine).is_ok(), "{fine}");
         }
-        for bad in [
-            "https://h:1",
-            "http://h:",
-            "http://h:65536",
-            "http://h:1/",
-            "h:1",
-        ] {
+        for bad in ["http://h:", "http://h:65536", "http://h:1/", "h:1"] {
             assert!(parse(bad).is_err(), "{bad}");
             assert!(parse_cluster(&format!("a={bad}")).is_err(), "{bad}");
         }

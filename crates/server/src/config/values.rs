@@ -100,6 +100,15 @@ impl Value for String {
     }
 }
 
+impl Value for Vec<String> {
+    const TAKES: &'static str = " NAME,...";
+
+    fn parse(text: &str) -> Result<Self, String> {
+        let names = text.split(',').filter(|_| !text.is_empty());
+        Ok(names.map(str::to_owned).collect())
+    }
+}
+
 impl Value for PathBuf {
     fn parse(text: &str) -> Result<Self, String> {
         Ok(PathBuf::from(text))

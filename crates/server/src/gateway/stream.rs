@@ -53,7 +53,7 @@ pub async fn open_stream(
     services.member.flush();
     let long = match method {
         Method::WatchWatch | Method::ElectionObserve => LongResponse::endless(),
-        _ => LongResponse::default(),
+        _ => LongResponse::of_stream(),
     };
     let body = StreamBody {
         messages,

@@ -7,9 +7,11 @@
 //! set and allows it.
 
 use crate::config::Config;
+use crate::transport::Peer;
 use http::request::Parts;
 use http::{HeaderValue, header};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 pub(crate) struct Access {
     /// `None` allows all hosts.
@@ -33,9 +35,13 @@ impl Access {
         }
     }
 
-    /// The host in the request, if it is not allowed.
+    /// The host in the request, if it is not allowed. With TLS, the browser has checked the name itself.
     pub(super) fn forbidden_host<'a>(&self, request: &'a Parts) -> Option<&'a str> {
         let hosts = self.hosts.as_ref()?;
+        let client = request.extensions.get::<Arc<Peer>>();
+        if client.is_some_and(|client| client.tls.is_some()) {
+            return None;
+        }
         let host = without_port(host_of(request));
         (!hosts.contains(host)).then_some(host)
     }

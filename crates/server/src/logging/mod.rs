@@ -6,7 +6,10 @@
 //!
 //! Each output has a thread that writes to it ([`writer`]), so that logging never waits.
 
+mod limiter;
 mod writer;
+
+pub(crate) use limiter::LogLimiter;
 
 use quorate_go::time;
 use std::backtrace::{Backtrace, BacktraceStatus};

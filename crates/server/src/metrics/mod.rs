@@ -163,6 +163,7 @@ impl Metrics {
         states::write(&mut page, member);
         calls::write(&mut page, self.is_extensive());
         crate::peers::metrics::write(&mut page);
+        crate::tls::metrics::write(&mut page);
         process::write(&mut page);
         page.into_text()
     }

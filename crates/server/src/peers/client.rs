@@ -7,7 +7,8 @@
 //!   etcd uses, repeats no such request either.)
 //! - Requests under way, the time for each and the bytes of its answer are bounded.
 
-use super::dial::{Connection, DialError, Task, Unanswered};
+use super::dial::{Connection, Connector, DialError, Unanswered};
+use crate::task::Task;
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
@@ -41,6 +42,7 @@ pub struct Client(Arc<Inner>);
 
 struct Inner {
     runtime: Handle,
+    connector: Connector,
     limits: Limits,
     requests: Semaphore,
     /// The last one used is the last one here.
@@ -78,9 +80,10 @@ impl From<hyper::Error> for ClientError {
 
 impl Client {
     /// A client whose connections belong to this runtime.
-    pub fn new(runtime: Handle, limits: Limits) -> Client {
+    pub fn new(runtime: Handle, connector: Connector, limits: Limits) -> Client {
         Client(Arc::new(Inner {
             runtime,
+            connector,
             requests: Semaphore::new(limits.requests_max),
             limits,
             idle: Mutex::default(),
@@ -125,8 +128,13 @@ impl Inner {
             }
         }
         let limits = &self.limits;
-        let mut connection =
-            Connection::open(url, limits.dial_timeout, limits.write_timeout).await?;
+        let mut connection = Connection::open(
+            &self.connector,
+            url,
+            limits.dial_timeout,
+            limits.write_timeout,
+        )
+        .await?;
         let response = connection.send(request).await?;
         self.read(response, connection).await
     }
@@ -165,7 +173,10 @@ pub(super) fn error_chain(error: &(dyn std::error::Error + 'static)) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(error) = source {
-        let behind = error.to_string();
+        // In TLS 1.3, the refusal of a client's certificate comes in place of the first response.
+        let behind = error
+            .downcast_ref()
+            .map_or_else(|| error.to_string(), quorate_tls::error_text);
         if !text.contains(&behind) {
             text.push_str(": ");
             text.push_str(&behind);

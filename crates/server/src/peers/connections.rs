@@ -4,14 +4,16 @@
 //! - At most [`CONNECTIONS_MAX`] connections are open, and at most [`MEMBER_CONNECTIONS_MAX`] from one
 //!   member.
 //! - A connection belongs to a stranger until a member of the cluster makes a request on it. When the
-//!   limit is reached, a new connection closes the oldest of a stranger, so strangers keep no member out.
+//!   limit is reached, a new connection closes one of the [`Strangers`], so strangers keep no member out.
 //! - Some file descriptors are reserved for the member's files. When a connection takes one of those,
-//!   all strangers' connections but the newest [`STRANGERS_KEPT`] are closed.
+//!   all strangers' connections but [`STRANGERS_KEPT`] are closed.
 
 use super::identity::hex;
-use super::log_limiter::LogLimiter;
+use crate::logging::LogLimiter;
+use crate::strangers::Strangers;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::rc::Rc;
 use tokio::sync::Notify;
 use tokio::task::{AbortHandle, spawn_local};
@@ -31,6 +33,7 @@ pub(super) const STRANGERS_KEPT: usize = 32;
 pub(super) struct Connections {
     /// By their order of arrival.
     taken: RefCell<BTreeMap<u64, Taken>>,
+    strangers: RefCell<Strangers>,
     next: Cell<u64>,
     freed: Notify,
     closed: LogLimiter,
@@ -48,25 +51,28 @@ struct Taken {
 pub(super) struct Slot {
     connections: Rc<Connections>,
     number: u64,
+    from: Option<IpAddr>,
 }
 
 impl Connections {
     /// Takes a slot, closing a stranger's connection if all are taken. Waits only while members have
     /// all of them.
-    pub async fn take(self: &Rc<Self>) -> Slot {
+    pub async fn take(self: &Rc<Self>, from: Option<IpAddr>) -> Slot {
         while self.taken.borrow().len() >= CONNECTIONS_MAX && !self.close_oldest(None) {
             self.freed.notified().await;
         }
         let number = self.next.get();
         self.next.set(number + 1);
         self.taken.borrow_mut().insert(number, Taken::default());
+        self.strangers.borrow_mut().insert(from, number);
         Slot {
+            from,
             connections: self.clone(),
             number,
         }
     }
 
-    /// Closes all strangers' connections but the newest [`STRANGERS_KEPT`]. Their descriptors are free
+    /// Closes all strangers' connections but [`STRANGERS_KEPT`]. Their descriptors are free
     /// once their tasks have run.
     pub fn spare_descriptors(&self) {
         let taken = self.taken.borrow();
@@ -81,8 +87,14 @@ impl Connections {
     /// Closes the oldest connection of a member, or of strangers; `false` if there is none.
     fn close_oldest(&self, of: Option<u64>) -> bool {
         let mut taken = self.taken.borrow_mut();
-        let oldest = taken.iter().find(|(_, taken)| taken.member == of);
-        let Some(number) = oldest.map(|(number, _)| *number) else {
+        let oldest = match of {
+            Some(_) => taken
+                .iter()
+                .find(|(_, taken)| taken.member == of)
+                .map(|(number, _)| *number),
+            None => self.strangers.borrow_mut().pop(),
+        };
+        let Some(number) = oldest else {
             return false;
         };
         if let Some(task) = taken.remove(&number).and_then(|taken| taken.task) {
@@ -118,6 +130,7 @@ impl Slot {
         if own.member.replace(member) == Some(member) {
             return;
         }
+        self.leave_strangers();
         let own = taken.values().filter(|taken| taken.member == Some(member));
         let too_many = own.count() > MEMBER_CONNECTIONS_MAX;
         drop(taken);
@@ -125,10 +138,16 @@ impl Slot {
             self.connections.close_oldest(Some(member));
         }
     }
+
+    fn leave_strangers(&self) {
+        let mut strangers = self.connections.strangers.borrow_mut();
+        strangers.remove(self.from, self.number);
+    }
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
+        self.leave_strangers();
         self.connections.taken.borrow_mut().remove(&self.number);
         self.connections.freed.notify_one();
     }

@@ -6,7 +6,10 @@
 //!   peer that does not read is treated as unreachable.
 
 use super::client::ClientError;
-use super::names;
+use crate::names;
+use crate::task::Task;
+use crate::tls::Credentials;
+use crate::transport::Socket;
 use http::header::{HOST, HeaderValue};
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1;
@@ -14,17 +17,18 @@ use hyper_util::rt::TokioIo;
 use quorate_go::system;
 use quorate_go::url::{Address, Url};
 use std::io::{self, IoSlice};
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::{TcpSocket, TcpStream, UnixStream};
 use tokio::runtime::Handle;
-use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
 /// How long a TCP connection may be silent before it is probed, and between probes.
-const TCP_KEEPALIVE: Duration = Duration::from_secs(15);
+pub(super) const TCP_KEEPALIVE: Duration = Duration::from_secs(15);
 
 /// A connection could not be opened.
 #[derive(Debug, thiserror::Error)]
@@ -43,6 +47,9 @@ pub enum DialError {
         /// Network and address.
         at: String,
     },
+    /// The TLS handshake has failed.
+    #[error("{0}")]
+    Tls(String),
     /// The connection cannot carry HTTP.
     #[error("dial {at}: {source}")]
     Http {
@@ -53,90 +60,72 @@ pub enum DialError {
     },
 }
 
-/// A connected socket of either kind.
-pub(super) enum Socket {
-    Tcp(TcpStream),
-    Unix(UnixStream),
+/// Opens every connection of this member to another one.
+#[derive(Clone, Default)]
+pub struct Connector {
+    pub tls: Arc<Credentials>,
+    /// The address that connections come from, if the system is not to choose it.
+    pub local_address: Option<IpAddr>,
 }
 
-impl Socket {
-    /// Connects to a member's address. Every connection that this member opens to another begins here.
-    async fn connect(url: &Url) -> io::Result<Socket> {
-        if url.is_secure() {
-            return Err(io::Error::other("TLS is not supported yet"));
+impl Connector {
+    /// Connects, if that takes no longer than `within`. A TLS handshake has its own time after that.
+    async fn connect(&self, url: &Url, within: Duration) -> Result<Socket, DialError> {
+        let socket = match timeout(within, self.connect_plain(url)).await {
+            Ok(Ok(socket)) => socket,
+            Ok(Err(source)) => {
+                return Err(DialError::Connect {
+                    at: network_address(url),
+                    source,
+                });
+            }
+            Err(_) => {
+                return Err(DialError::Timeout {
+                    at: network_address(url),
+                });
+            }
+        };
+        if !url.is_secure() {
+            return Ok(socket);
         }
+        // The path of a unix socket names no host.
+        let host = url.host_and_port().map_or("localhost", |(host, _)| host);
+        self.tls.connect(socket, host).await.map_err(DialError::Tls)
+    }
+
+    async fn connect_plain(&self, url: &Url) -> io::Result<Socket> {
         match url.address() {
             None => Err(io::Error::other("the URL has no host and port")),
             Some(Address::Tcp(host, port)) => {
                 let addresses = names::resolve(&host, port).await?;
-                let socket = names::connect_first(addresses, TcpStream::connect).await?;
-                prepare(&socket)?;
-                Ok(Socket::Tcp(socket))
+                let connect = |to| connect_from(self.local_address, to);
+                Socket::tcp(
+                    names::connect_first(addresses, connect).await?,
+                    TCP_KEEPALIVE,
+                )
             }
             Some(Address::Unix(path)) => Ok(Socket::Unix(UnixStream::connect(path).await?)),
         }
     }
 }
 
-/// Sets the socket options that all TCP connections between members have.
-pub(super) fn prepare(socket: &TcpStream) -> io::Result<()> {
-    socket.set_nodelay(true)?;
-    rustix::net::sockopt::set_socket_keepalive(socket, true)?;
-    rustix::net::sockopt::set_tcp_keepidle(socket, TCP_KEEPALIVE)?;
-    rustix::net::sockopt::set_tcp_keepintvl(socket, TCP_KEEPALIVE)?;
-    Ok(())
+async fn connect_from(from: Option<IpAddr>, to: SocketAddr) -> io::Result<TcpStream> {
+    let Some(from) = from else {
+        return TcpStream::connect(to).await;
+    };
+    let socket = match from {
+        IpAddr::V4(_) => TcpSocket::new_v4()?,
+        IpAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    socket.bind((from, 0).into())?;
+    socket.connect(to).await
 }
 
-impl AsyncRead for Socket {
-    fn poll_read(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        into: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Socket::Tcp(socket) => Pin::new(socket).poll_read(cx, into),
-            Socket::Unix(socket) => Pin::new(socket).poll_read(cx, into),
-        }
-    }
-}
-
-impl AsyncWrite for Socket {
-    fn poll_write(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        match self.get_mut() {
-            Socket::Tcp(socket) => Pin::new(socket).poll_write(cx, bytes),
-            Socket::Unix(socket) => Pin::new(socket).poll_write(cx, bytes),
-        }
-    }
-
-    fn poll_write_vectored(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        slices: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        match self.get_mut() {
-            Socket::Tcp(socket) => Pin::new(socket).poll_write_vectored(cx, slices),
-            Socket::Unix(socket) => Pin::new(socket).poll_write_vectored(cx, slices),
-        }
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        true
-    }
-
-    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // Sockets have no buffer of their own.
-        Poll::Ready(Ok(()))
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Socket::Tcp(socket) => Pin::new(socket).poll_shutdown(cx),
-            Socket::Unix(socket) => Pin::new(socket).poll_shutdown(cx),
-        }
+/// Network and address as Go's errors name them.
+fn network_address(url: &Url) -> String {
+    match url.is_unix() {
+        true => format!("unix {}{}", url.host(), url.path()),
+        false => format!("tcp {}", url.host()),
     }
 }
 
@@ -212,32 +201,13 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for WriteTimed<T> {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().inner).poll_flush(cx)
+        let this = self.get_mut();
+        let outcome = Pin::new(&mut this.inner).poll_flush(cx);
+        this.judge(outcome, cx)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.get_mut().inner).poll_shutdown(cx)
-    }
-}
-
-/// A task that is aborted when this value is dropped.
-pub(super) struct Task(JoinHandle<()>);
-
-impl Task {
-    /// Starts one on this thread.
-    pub fn spawn(future: impl Future<Output = ()> + 'static) -> Task {
-        Task(spawn_local(future))
-    }
-
-    /// Starts one on a runtime.
-    pub fn spawn_on(runtime: &Handle, future: impl Future<Output = ()> + Send + 'static) -> Task {
-        Task(runtime.spawn(future))
-    }
-}
-
-impl Drop for Task {
-    fn drop(&mut self) {
-        self.0.abort();
     }
 }
 
@@ -267,24 +237,20 @@ where
 {
     /// Connects, if that takes no longer than `within`.
     pub async fn open(
+        connector: &Connector,
         url: &Url,
         within: Duration,
         write_timeout: Duration,
     ) -> Result<Connection<B>, DialError> {
-        let at = || match url.is_unix() {
-            true => format!("unix {}{}", url.host(), url.path()),
-            false => format!("tcp {}", url.host()),
-        };
-        let socket = match timeout(within, Socket::connect(url)).await {
-            Ok(Ok(socket)) => socket,
-            Ok(Err(source)) => return Err(DialError::Connect { at: at(), source }),
-            Err(_) => return Err(DialError::Timeout { at: at() }),
-        };
+        let socket = connector.connect(url, within).await?;
         let (sender, connection) = http1::Builder::new()
             .title_case_headers(true)
             .handshake(TokioIo::new(WriteTimed::new(socket, write_timeout)))
             .await
-            .map_err(|source| DialError::Http { at: at(), source })?;
+            .map_err(|source| DialError::Http {
+                at: network_address(url),
+                source,
+            })?;
         // If the connection ends with an error, the request that is under way returns it.
         let driver = Task::spawn_on(&Handle::current(), async move { drop(connection.await) });
         let host = HeaderValue::from_str(url.authority());

@@ -6,11 +6,10 @@ use super::identity::hex;
 use super::local::Local;
 use super::member::{LocalMember, PeerEndpoints, Settings, SnapshotSource};
 use super::peer::{Peer, Remote, usable};
-use super::serve::listen;
+use super::serve::{Port, listen};
 use super::snapshot_receiver::Receiving;
 use super::transport::{Command, Shared};
 use crate::logging::list;
-use crate::transport::Listener;
 use quorate_node::raft::Message;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -56,9 +55,9 @@ impl Hub {
     }
 
     /// Serves peers and runs commands until the transport is stopped.
-    pub async fn run(self: Rc<Self>, shared: &Shared, listeners: Vec<Listener>) {
-        for listener in listeners {
-            spawn_local(listen(self.clone(), listener));
+    pub async fn run(self: Rc<Self>, shared: &Shared, ports: Vec<Port>) {
+        for port in ports {
+            spawn_local(listen(self.clone(), port));
         }
         while let Some(taken) = shared.take().await {
             for id in taken.refused {

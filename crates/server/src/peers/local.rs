@@ -42,7 +42,7 @@ impl Local {
         };
         Local {
             identity: Identity::new(&settings),
-            client: Client::new(Handle::current(), limits),
+            client: Client::new(Handle::current(), settings.connector.clone(), limits),
             settings,
             member,
         }
@@ -73,7 +73,14 @@ impl Local {
         B::Data: Send,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
-        Connection::open(url, self.settings.dial_timeout, write_timeout).await
+        let settings = &self.settings;
+        Connection::open(
+            &settings.connector,
+            url,
+            settings.dial_timeout,
+            write_timeout,
+        )
+        .await
     }
 
     pub fn link(&self, remote: u64) -> Arc<Link> {

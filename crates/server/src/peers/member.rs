@@ -1,5 +1,6 @@
 //! What the transport and the member behind it need of each other.
 
+use super::dial::Connector;
 use crate::transport::{HttpReply, HttpRequest, HttpResponse};
 use http::Method;
 use quorate_go::duration;
@@ -36,6 +37,7 @@ pub struct Settings {
     pub disk: Arc<dyn Disk>,
     /// Time between two heartbeats of a leader.
     pub heartbeat_interval: Duration,
+    pub connector: Connector,
     /// How long connecting may take; etcd takes a second and an election timeout.
     pub dial_timeout: Duration,
     /// How long a connection may bring nothing while something is expected.

@@ -34,11 +34,9 @@ mod heartbeats;
 mod hub;
 mod identity;
 mod local;
-mod log_limiter;
 mod member;
 pub mod metrics;
 mod msgapp;
-mod names;
 mod peer;
 mod picker;
 mod pipeline;
@@ -55,11 +53,13 @@ mod stream_reader;
 mod stream_writer;
 mod transport;
 
+pub use dial::Connector;
 pub use identity::{MIN_CLUSTER_VERSION, OWN_VERSION};
 pub use member::{
     Failure, LocalMember, PeerEndpoints, Refusal, Settings, SnapshotSource, SnapshotTaken,
     io_timeout,
 };
+pub use serve::Port;
 pub use transport::Transport;
 
 #[cfg(test)]

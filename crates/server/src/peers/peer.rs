@@ -5,10 +5,8 @@
 //! requests.
 
 use super::codec::StreamKind;
-use super::dial::Task;
 use super::identity::hex;
 use super::local::Local;
-use super::log_limiter::LogLimiter;
 use super::member::SnapshotSource;
 use super::picker::Picker;
 use super::pipeline::Pipeline;
@@ -16,6 +14,8 @@ use super::status::Status;
 use super::stream_reader::StreamReader;
 use super::stream_writer::StreamWriter;
 use super::{probe, snapshot_sender};
+use crate::logging::LogLimiter;
+use crate::task::Task;
 use quorate_go::url::Url;
 use quorate_node::raft::{Message, MessageKind};
 use std::cell::RefCell;

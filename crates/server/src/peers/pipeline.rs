@@ -2,13 +2,13 @@
 //!
 //! Source: `pipeline.go` of etcd's rafthttp.
 
-use super::dial::Task;
 use super::identity::hex;
 use super::picker::Picker;
 use super::post::{PostError, judge, request};
 use super::queue::Queue;
 use super::status::Status;
 use super::stream_reader::line;
+use crate::task::Task;
 use bytes::Bytes;
 use quorate_node::raft::{Message, MessageKind};
 use quorate_node::wal::raftpb::put_message;

@@ -9,13 +9,13 @@
 
 use super::body::{BodyError, Sender, read_whole};
 use super::connections::Slot;
-use super::dial::{Socket, WriteTimed, prepare};
+use super::dial::{TCP_KEEPALIVE, WriteTimed};
 use super::hub::Hub;
 use super::identity::{CLUSTER_ID, QUORATE_VERSION, SERVER_VERSION};
 use super::response::{Answer, Reply, empty, error, whole};
 use super::{client::error_chain, probe, raft_requests, snapshot_receiver};
 use crate::logging::time_before;
-use crate::transport::{HttpRequest, Listener, Peer as Client, PeerAddress, is_reserved};
+use crate::transport::{Accepted, Acceptor, HttpRequest, Listener, Secure, Socket};
 use bytes::Bytes;
 use http::header::HeaderValue;
 use http::{Request, StatusCode};
@@ -25,14 +25,12 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use quorate_node::ETCD_VERSION;
 use std::convert::Infallible;
-use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, UnixListener};
 use tokio::task::yield_now;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 /// Bytes of a connection's buffers, and so of a request's head.
 const BUFFER_BYTES_MAX: usize = 64 << 10;
@@ -42,59 +40,35 @@ const BUFFER_BYTES_MAX: usize = 64 << 10;
 const LINGER: Duration = Duration::from_millis(500);
 const LINGER_BYTES_MAX: u64 = 64 << 20;
 
+/// A socket that other members connect to.
+pub struct Port {
+    pub listener: Listener,
+    /// `None` at a port without TLS.
+    pub secure: Option<Arc<dyn Secure>>,
+}
+
 /// Accepts connections for as long as the task runs.
-pub(super) async fn listen(hub: Rc<Hub>, listener: Listener) {
-    enum Accepting {
-        Tcp(TcpListener),
-        Unix(UnixListener),
-    }
-    let accepting = match listener {
-        Listener::Tcp(listener) => TcpListener::from_std(listener).map(Accepting::Tcp),
-        Listener::Unix(listener) => UnixListener::from_std(listener).map(Accepting::Unix),
-    };
-    let accepting = accepting.expect("a nonblocking listener can be registered with the runtime");
-    let accept = || async {
-        Ok::<_, io::Error>(match &accepting {
-            Accepting::Tcp(listener) => {
-                let (socket, address) = listener.accept().await?;
-                prepare(&socket)?;
-                (Socket::Tcp(socket), PeerAddress::Tcp(address))
-            }
-            Accepting::Unix(listener) => {
-                let (socket, _) = listener.accept().await?;
-                (Socket::Unix(socket), PeerAddress::Unix)
-            }
-        })
-    };
-    let mut pause = Duration::ZERO;
+pub(super) async fn listen(hub: Rc<Hub>, port: Port) {
+    let acceptor = Acceptor::new(port.listener);
     loop {
-        match accept().await {
-            Ok((socket, address)) => {
-                pause = Duration::ZERO;
-                let takes_reserved = match &socket {
-                    Socket::Tcp(socket) => is_reserved(socket),
-                    Socket::Unix(socket) => is_reserved(socket),
-                };
-                let slot = hub.connections.take().await;
-                let serving = hub.clone();
-                slot.serve(|slot| serve(serving, socket, address, slot));
-                if takes_reserved {
-                    hub.connections.spare_descriptors();
-                    // So that they are closed before the next one is accepted.
-                    yield_now().await;
-                }
-            }
-            Err(_) => {
-                // Most likely there are no descriptors left, or the client has hung up. The pause is net/http's.
-                pause = (pause * 2).clamp(Duration::from_millis(5), Duration::from_secs(1));
-                sleep(pause).await;
-            }
+        let accepted = acceptor.accept().await;
+        let has_reserved_descriptor = accepted.has_reserved_descriptor();
+        let slot = hub.connections.take(accepted.address().ip()).await;
+        slot.serve(|slot| serve(hub.clone(), accepted, port.secure.clone(), slot));
+        if has_reserved_descriptor {
+            hub.connections.spare_descriptors();
+            // So that they are closed before the next one is accepted.
+            yield_now().await;
         }
     }
 }
 
-async fn serve(hub: Rc<Hub>, socket: Socket, address: PeerAddress, slot: Slot) {
-    let client = Arc::new(Client { address, tls: None });
+async fn serve(hub: Rc<Hub>, accepted: Accepted, secure: Option<Arc<dyn Secure>>, slot: Slot) {
+    let Ok((socket, client)) = accepted.open(TCP_KEEPALIVE, secure.as_deref()).await else {
+        // The client has hung up, or its handshake has failed and was logged.
+        return;
+    };
+    let client = Arc::new(client);
     let slot = Rc::new(slot);
     let service = service_fn(|mut request: Request<Incoming>| {
         let (hub, slot) = (hub.clone(), slot.clone());

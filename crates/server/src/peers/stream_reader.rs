@@ -8,10 +8,10 @@ use super::dial::Connection;
 use super::identity::{
     CLUSTER_ID, Incompatible, QUORATE_VERSION, RAFT_TO, hex, serves_streams, text,
 };
-use super::log_limiter::LogLimiter;
 use super::member::{Failure, IO_TIMEOUT_MIN};
 use super::picker::Picker;
 use super::status::Status;
+use crate::logging::LogLimiter;
 use bytes::Bytes;
 use http::header::HeaderValue;
 use http::{Request, Response, StatusCode};
@@ -115,7 +115,8 @@ impl StreamReader {
         );
         // Where two processes take themselves for one member, each replaces the other's stream ten times a
         // second.
-        let (opened, lost) = (LogLimiter::default(), LogLimiter::default());
+        let (opened, lost): (LogLimiter, LogLimiter) =
+            (LogLimiter::default(), LogLimiter::default());
         loop {
             let began = Instant::now();
             match self.open().await {

@@ -8,10 +8,10 @@
 
 use super::codec::{Encoder, StreamKind};
 use super::identity::hex;
-use super::log_limiter::LogLimiter;
 use super::member::IO_TIMEOUT_MIN;
 use super::queue::Queue;
 use super::status::Status;
+use crate::logging::LogLimiter;
 use bytes::Bytes;
 use hyper::body::{Body, Frame};
 use quorate_node::raft::Message;

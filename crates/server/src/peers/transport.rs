@@ -8,8 +8,8 @@
 use super::heartbeats::Heartbeats;
 use super::hub::Hub;
 use super::member::{LocalMember, PeerEndpoints, Settings, SnapshotSource};
+use super::serve::Port;
 use crate::metrics::METRICS;
-use crate::transport::Listener;
 use quorate_node::raft::Message;
 use std::collections::BTreeSet;
 use std::io;
@@ -121,18 +121,15 @@ struct Thread {
 }
 
 impl Transport {
-    /// Starts it, serving peers at `listeners`. It knows no peer yet.
+    /// Starts it, serving peers at `ports`. It knows no peer yet.
     pub fn start(
         settings: Settings,
         member: Arc<dyn LocalMember>,
         endpoints: Arc<dyn PeerEndpoints>,
-        listeners: Vec<Listener>,
+        ports: Vec<Port>,
     ) -> io::Result<Transport> {
-        for listener in &listeners {
-            match listener {
-                Listener::Tcp(listener) => listener.set_nonblocking(true)?,
-                Listener::Unix(listener) => listener.set_nonblocking(true)?,
-            }
+        for port in &ports {
+            port.listener.set_nonblocking()?;
         }
         let shared = Arc::new(Shared {
             inbox: Mutex::default(),
@@ -148,7 +145,7 @@ impl Transport {
         let handle = thread::Builder::new().name("peers".into()).spawn(move || {
             let work = async move {
                 let hub = Hub::new(settings, member, endpoints);
-                hub.run(&theirs, listeners).await;
+                hub.run(&theirs, ports).await;
             };
             let tasks = LocalSet::new();
             tasks.block_on(&runtime, work);

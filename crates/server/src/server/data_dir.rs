@@ -45,7 +45,8 @@ pub fn log_content(dir: &Path) -> Result<(), DataDirError> {
                 "dir-type" = "member",
                 "server has already been initialized"
             );
-        } else {
+        } else if name != "fixtures" {
+            // That directory has generated certificates.
             tracing::warn!(
                 "filename" = %name.display(),
                 "data-dir" = %dir.display(),

@@ -4,6 +4,7 @@ use super::data_dir::DataDirError;
 use super::listeners::ListenError;
 use crate::corruption::InitialError;
 use crate::peer_api::join::JoinError;
+use crate::tls::TlsError;
 use std::io::{self, ErrorKind};
 
 #[derive(Debug, thiserror::Error)]
@@ -12,6 +13,8 @@ pub enum ServerError {
     Listen(#[from] ListenError),
     #[error(transparent)]
     DataDir(#[from] DataDirError),
+    #[error(transparent)]
+    Tls(#[from] TlsError),
     /// The data directory was opened and cannot be used.
     #[error("{0}")]
     Boot(quorate_node::Error),
@@ -40,6 +43,7 @@ impl ServerError {
             ServerError::DataDir(DataDirError::List { .. }) => "failed to list data directory",
             ServerError::Listen(_)
             | ServerError::DataDir(_)
+            | ServerError::Tls(_)
             | ServerError::Boot(_)
             | ServerError::Join(_)
             | ServerError::Inconsistent(_)

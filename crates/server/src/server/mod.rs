@@ -12,7 +12,8 @@ mod settings_log;
 mod start;
 mod stop;
 
-pub use error::ServerError;
+pub use crate::tls::Handshakes;
+use error::ServerError;
 
 use crate::auto_compaction::AutoCompaction;
 use crate::cluster_versions;
@@ -63,9 +64,10 @@ pub fn run(config: &Config) -> Result<(), ServerError> {
         started,
         peers,
         listeners,
+        client_tls,
         background,
     } = running?;
-    let outcome = serve(config, &started, &peers, listeners, &signals);
+    let outcome = serve(config, &started, &peers, listeners, client_tls, &signals);
     let outcome = stop::stop(started, config, outcome);
     // Without waiting: a name server that does not answer may hold up a look-up for minutes.
     background.shutdown_background();
@@ -77,6 +79,7 @@ fn serve(
     started: &Started,
     peers: &Peers,
     listeners: Listeners,
+    tls: Option<Arc<Handshakes>>,
     signals: &Signals,
 ) -> Result<(), ServerError> {
     let member = &started.handle;
@@ -95,6 +98,7 @@ fn serve(
     let ports = Ports {
         transport: &transport,
         services: &services,
+        tls,
         config,
     };
     // Health is asked for while the member still waits for a quorum.

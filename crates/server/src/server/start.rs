@@ -4,10 +4,10 @@ use super::boot_settings::boot_settings;
 use super::bootstrap::{check_data, first_start};
 use super::data_dir;
 use super::error::{ServerError, system};
-use super::listeners::bind_all;
+use super::listeners::{Bound, bind_all};
 use super::process::{processors, raise_descriptor_limit};
 use super::settings_log::log_settings;
-use crate::config::Config;
+use crate::config::{Config, Gate};
 use crate::driver::{self, MeasuredDisk, Started};
 use crate::logging::list;
 use crate::metrics::METRICS;
@@ -15,12 +15,13 @@ use crate::peer_api::peer_client::{ANSWER_BYTES_MAX, REQUESTS_MAX};
 use crate::peer_api::{PeerApi, PeerClient, Peers, Timings};
 use crate::peers;
 use crate::peers::client::{self, Client};
-use crate::transport::Listener;
+use crate::tls::{Handshakes, Tls};
 use quorate_go::peer_urls::texts;
 use quorate_node::boot::{Boot, Booted, boot, is_initialized};
 use quorate_node::disk::Disk;
 use quorate_node::disk::real::RealDisk;
 use std::fmt::Display;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::runtime::Runtime;
@@ -30,6 +31,7 @@ pub struct Running {
     pub started: Started,
     pub peers: Peers,
     pub listeners: Listeners,
+    pub client_tls: Option<Arc<Handshakes>>,
     /// Runs the tasks that wait for other members, until it is dropped.
     pub background: Runtime,
 }
@@ -37,6 +39,7 @@ pub struct Running {
 /// How to ask other members, before and after this one starts.
 struct Others<'a> {
     client: Arc<dyn PeerClient>,
+    connector: peers::Connector,
     limits: client::Limits,
     /// Runs the tasks that wait for other members.
     runtime: &'a Runtime,
@@ -44,9 +47,9 @@ struct Others<'a> {
 
 /// Sockets that clients connect to, by what is served there.
 pub struct Listeners {
-    pub clients: Vec<Listener>,
-    pub http_clients: Vec<Listener>,
-    pub metrics: Vec<Listener>,
+    pub clients: Vec<Bound>,
+    pub http_clients: Vec<Bound>,
+    pub metrics: Vec<Bound>,
 }
 
 pub fn start_member(config: &Config) -> Result<Running, ServerError> {
@@ -61,6 +64,15 @@ pub fn start_member(config: &Config) -> Result<Running, ServerError> {
     }
     let (peer_listeners, listeners) = listen(config)?;
     data_dir::prepare(&config.data_dir).map_err(logged("bootstrap failed"))?;
+    let tls = Tls::start(config, processors())?;
+    let peer_ports = peer_listeners.into_iter().map(|bound| peers::Port {
+        secure: bound.secure(
+            tls.peers.as_ref(),
+            !config.peer_skip_client_san_verification,
+        ),
+        listener: bound.listener,
+    });
+    let peer_ports = peer_ports.collect();
     let background = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .thread_name("background")
@@ -74,9 +86,18 @@ pub fn start_member(config: &Config) -> Result<Running, ServerError> {
         answer_bytes_max: ANSWER_BYTES_MAX,
         requests_max: REQUESTS_MAX,
     };
-    let client = Client::new(background.handle().clone(), client_limits);
+    let connector = peers::Connector {
+        tls: tls.peer_credentials,
+        local_address: local_address(config),
+    };
+    let client = Client::new(
+        background.handle().clone(),
+        connector.clone(),
+        client_limits,
+    );
     let others = Others {
         client: Arc::new(client),
+        connector,
         limits: client_limits,
         runtime: &background,
     };
@@ -96,17 +117,18 @@ pub fn start_member(config: &Config) -> Result<Running, ServerError> {
     if config.metrics == "extensive" {
         METRICS.be_extensive();
     }
-    let (started, peers) = connect(config, booted, driver_settings, peer_listeners, others)?;
+    let (started, peers) = connect(config, booted, driver_settings, peer_ports, others)?;
     Ok(Running {
         started,
         peers,
         listeners,
+        client_tls: tls.clients,
         background,
     })
 }
 
 /// Binds the sockets, first those for other members.
-fn listen(config: &Config) -> Result<(Vec<Listener>, Listeners), ServerError> {
+fn listen(config: &Config) -> Result<(Vec<Bound>, Listeners), ServerError> {
     tracing::info!(
         "listen-peer-urls" = list(&config.listen_peer_urls),
         "configuring peer listeners"
@@ -123,6 +145,26 @@ fn listen(config: &Config) -> Result<(Vec<Listener>, Listeners), ServerError> {
         metrics: bind_all(&config.listen_metrics_urls)?,
     };
     Ok((peers, listeners))
+}
+
+/// The address that connections to other members come from, if the feature gate SetMemberLocalAddr is on.
+fn local_address(config: &Config) -> Option<IpAddr> {
+    if !config.feature_gates.is_on(Gate::SetMemberLocalAddr) {
+        return None;
+    }
+    let urls = &config.initial_advertise_peer_urls;
+    let mut addresses = urls
+        .iter()
+        .filter_map(|url| url.host_and_port()?.0.parse::<IpAddr>().ok());
+    let found = addresses.find(|address| !address.is_loopback() && !address.is_unspecified());
+    match found {
+        Some(address) => tracing::info!("LocalAddr" = %address, "setting member local address"),
+        None => tracing::warn!(
+            "advertise-peer-urls" = list(urls),
+            "unable to set a member local address due to lack of suitable local addresses"
+        ),
+    }
+    found
 }
 
 /// Reads the data directory. A member without data asks the cluster first whether it may begin.
@@ -166,7 +208,7 @@ fn connect(
     config: &Config,
     booted: Booted<driver::Waiter>,
     settings: driver::Settings,
-    listeners: Vec<Listener>,
+    ports: Vec<peers::Port>,
     others: Others<'_>,
 ) -> Result<(Started, Peers), ServerError> {
     let (disk, snapshot_dir) = (settings.disk.clone(), settings.directories.snap());
@@ -183,11 +225,12 @@ fn connect(
             snapshot_dir,
             disk,
             heartbeat_interval: config.heartbeat_interval.into(),
+            connector: others.connector,
             dial_timeout: others.limits.dial_timeout,
             read_timeout: peers::io_timeout("raft-read-timeout", config.raft_read_timeout),
             write_timeout: others.limits.write_timeout,
         };
-        peers::Transport::start(settings, host, Arc::new(api), listeners)
+        peers::Transport::start(settings, host, Arc::new(api), ports)
     })
     .map_err(system("start threads"))?;
     let peers = peers.expect("the closure ran, since the member has started");

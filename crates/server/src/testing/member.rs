@@ -88,6 +88,7 @@ impl TestMember {
                 snapshot_dir,
                 disk,
                 heartbeat_interval: Duration::from_millis(100),
+                connector: peers::Connector::default(),
                 dial_timeout: Duration::from_secs(1),
                 read_timeout: Duration::from_secs(5),
                 write_timeout: Duration::from_secs(5),

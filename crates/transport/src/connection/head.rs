@@ -102,7 +102,15 @@ pub(super) fn held_by<T>(request: &http::Request<T>) -> usize {
     const FIELD_BYTES: usize = 96;
     let headers = request.headers().iter();
     let fields = headers.map(|(name, value)| name.as_str().len() + value.len() + FIELD_BYTES);
-    REQUEST_BYTES + request.uri().path().len() + fields.sum::<usize>()
+    let uri = request.uri();
+    let pseudo_headers = [
+        Some(request.method().as_str()),
+        uri.scheme_str(),
+        uri.authority().map(|authority| authority.as_str()),
+        uri.path_and_query().map(|path| path.as_str()),
+    ];
+    let pseudo_headers = pseudo_headers.into_iter().flatten().map(str::len);
+    REQUEST_BYTES + pseudo_headers.sum::<usize>() + fields.sum::<usize>()
 }
 
 /// Gives a request that is kept a path and an authority of its own: HTTP/2 shares the buffer that it has read

@@ -136,7 +136,7 @@ impl Secure for Fussy {
             peer.tls = Some(TlsIdentity {
                 common_name: "root".to_owned(),
             });
-            Ok((Box::new(socket) as BoxedDuplex, peer))
+            Ok((Socket::Tls(Box::new(socket)), peer))
         })
     }
 }
@@ -168,4 +168,19 @@ async fn a_handshake_comes_first_where_there_is_one() {
     let mut socket = TcpStream::connect(address).await.unwrap();
     socket.write_all(b"hallo").await.unwrap();
     assert_eq!(socket.read(&mut [0; 1]).await.unwrap(), 0);
+}
+
+#[tokio::test]
+async fn a_head_request_over_http_2_gets_the_length_and_no_body() {
+    let server = Server::with(Limits {
+        plain_http2: true,
+        ..Limits::default()
+    });
+    let mut head = with_headers("/long", &[("content-type", "text/plain")]);
+    *head.method_mut() = http::Method::HEAD;
+    let outcome = call_request(&server.client().await, head, Bytes::new())
+        .await
+        .unwrap();
+    assert_eq!(outcome.headers["content-length"], "3000000");
+    assert!(outcome.data.is_empty() && outcome.headers.contains_key("date"));
 }

@@ -205,3 +205,59 @@ async fn what_go_s_server_refuses_is_refused_in_its_words() {
     let response = exchange(&server, "GET /old HTTP/1.0\r\n\r\n").await;
     assert!(response.ends_with("GET /old 0"), "{response}");
 }
+
+#[tokio::test]
+async fn the_query_of_an_open_request_counts_towards_its_head() {
+    let server = Server::with(Limits {
+        open_heads_bytes_max: 20_000,
+        plain_http2: true,
+        ..Limits::default()
+    });
+    let client = server.client().await;
+    let path = format!("/?{}", "y".repeat(9000));
+    let opened = async || {
+        begin(
+            &client,
+            with_headers(&path, &[("content-type", "text/plain")]),
+        )
+        .await
+    };
+    let _within = [opened().await, opened().await];
+    assert_eq!(call(&client, "/t.T/Echo", b"x").await.answer(), b"x");
+    let _beyond = opened().await;
+    assert_eq!(
+        ends(client).await.reason(),
+        Some(h2::Reason::ENHANCE_YOUR_CALM)
+    );
+}
+
+#[tokio::test]
+async fn the_sinks_of_streams_over_plain_http_2_count_while_their_client_takes_nothing() {
+    let server = Server::holding(
+        10 * SINK_LIMIT_BYTES,
+        Limits {
+            plain_http2: true,
+            ..Limits::default()
+        },
+    );
+    let client = server
+        .client_with(h2::client::Builder::new().initial_window_size(0))
+        .await;
+    let mut streams = Vec::new();
+    for count in 1..=11 {
+        let (mut response, mut send) = begin(
+            &client,
+            with_headers("/endless", &[("content-type", "text/plain")]),
+        )
+        .await;
+        send.send_data(Bytes::new(), true).unwrap();
+        if count < 10 {
+            assert_eq!((&mut response).await.unwrap().status(), 200);
+        }
+        streams.push((response, send));
+    }
+    assert_eq!(
+        ends(client).await.reason(),
+        Some(h2::Reason::ENHANCE_YOUR_CALM)
+    );
+}

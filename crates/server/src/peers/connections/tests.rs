@@ -22,7 +22,7 @@ fn closed_of(count: usize, member_of: impl Fn(usize) -> Option<u64>) -> Vec<usiz
         let connections = Rc::new(Connections::default());
         let closed = Rc::new(RefCell::default());
         for number in 0..count {
-            let slot = connections.take().await;
+            let slot = connections.take(None).await;
             if let Some(member) = member_of(number) {
                 slot.belongs_to(member);
             }

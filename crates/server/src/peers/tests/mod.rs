@@ -6,7 +6,10 @@ mod peer_port;
 mod snapshots;
 
 use super::client::{Client, ClientError, Limits};
-use super::{Failure, LocalMember, PeerEndpoints, Refusal, Settings, SnapshotTaken, Transport};
+use super::{
+    Connector, Failure, LocalMember, PeerEndpoints, Port, Refusal, Settings, SnapshotTaken,
+    Transport,
+};
 use crate::transport::{HttpReply, HttpRequest, HttpResponse, Listener};
 use bytes::Bytes;
 use http::Method;
@@ -170,7 +173,7 @@ impl Asker {
             requests_max: 1,
         };
         Asker {
-            client: Client::new(runtime.handle().clone(), limits),
+            client: Client::new(runtime.handle().clone(), Connector::default(), limits),
             runtime,
         }
     }
@@ -237,12 +240,16 @@ impl Member {
             advertise_peer_urls: vec![format!("http://{address}")],
             snapshot_dir: DIR.into(),
             disk: Arc::new(disk.clone()),
+            connector: Connector::default(),
             heartbeat_interval: Duration::from_millis(100),
             dial_timeout: Duration::from_secs(5),
             read_timeout: Duration::from_secs(5),
             write_timeout,
         };
-        let listeners = vec![Listener::Tcp(listener)];
+        let listeners = vec![Port {
+            listener: Listener::Tcp(listener),
+            secure: None,
+        }];
         let transport = Transport::start(settings, host, Arc::new(Echo), listeners).unwrap();
         Member {
             id,

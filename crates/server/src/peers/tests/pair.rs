@@ -67,12 +67,16 @@ fn unix_sockets_do_too() {
         advertise_peer_urls: vec![],
         snapshot_dir: DIR.into(),
         disk: Arc::new(FaultyDisk::new(1)),
+        connector: Connector::default(),
         heartbeat_interval: PATIENCE,
         dial_timeout: PATIENCE,
         read_timeout: PATIENCE,
         write_timeout: PATIENCE,
     };
-    let listeners = vec![Listener::Unix(listener)];
+    let listeners = vec![Port {
+        listener: Listener::Unix(listener),
+        secure: None,
+    }];
     let transport = Transport::start(settings, host, Arc::new(Echo), listeners).unwrap();
     let other = Member::start(0xd2);
     let url = format!("unix://{}", path.display());

@@ -1,8 +1,12 @@
-//! Resolves names of members, and connects to the first of their addresses that answers.
+//! Resolves names and addresses of members, and connects to the first of their addresses that answers.
 //!
 //! A name may have addresses that do not answer: in a network that is down, or of a pod that was deleted.
 //! Source: RFC 8305 ("Happy Eyeballs"), as Go's dialer has it.
 
+use hickory_resolver::TokioResolver;
+use hickory_resolver::config::ResolverConfig;
+use hickory_resolver::net::runtime::TokioRuntimeProvider;
+use hickory_resolver::proto::rr::RData;
 use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::time::Duration;
@@ -20,7 +24,7 @@ const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(300);
 static LOOKUPS: Semaphore = Semaphore::const_new(LOOKUPS_MAX);
 
 /// The addresses of a name, or of an address in letters.
-pub(super) async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     if let Ok(address) = host.parse::<IpAddr>() {
         return Ok(vec![(address, port).into()]);
     }
@@ -35,9 +39,32 @@ pub(super) async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>
     looked_up.await.map_err(io::Error::other)?
 }
 
+/// The names of an address, without the dot at their end. The C library would give only one of them, and a pod has
+/// one for each of its services.
+pub async fn reverse(address: IpAddr) -> io::Result<Vec<String>> {
+    // Without /etc/resolv.conf, /etc/hosts is still asked.
+    let builder = TokioResolver::builder_tokio().unwrap_or_else(|_| {
+        let no_servers = ResolverConfig::from_parts(None, Vec::new(), Vec::new());
+        TokioResolver::builder_with_config(no_servers, TokioRuntimeProvider::default())
+    });
+    let resolver = builder.build().map_err(io::Error::other)?;
+    let found = match resolver.reverse_lookup(address).await {
+        Err(error) if error.is_no_records_found() => return Ok(Vec::new()),
+        found => found.map_err(io::Error::other)?,
+    };
+    let names = found
+        .answers()
+        .iter()
+        .filter_map(|record| match &record.data {
+            RData::PTR(name) => Some(name.to_ascii().trim_end_matches('.').to_owned()),
+            _ => None,
+        });
+    Ok(names.collect())
+}
+
 /// Connects to the address that answers first. They are tried in order: the next one once the one
 /// before has refused, or has been silent for a while.
-pub(super) async fn connect_first<T, F>(
+pub async fn connect_first<T, F>(
     addresses: Vec<SocketAddr>,
     connect: impl Fn(SocketAddr) -> F,
 ) -> io::Result<T>
