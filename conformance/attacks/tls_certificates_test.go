@@ -66,7 +66,7 @@ func TestTLSBadCertificates(t *testing.T) {
 		{name: "SelfSignedCA", pair: certs.SelfSigned("client", certs.AsCA)},
 		{name: "IssuedByAClient", pair: issue().Issue("forged")},
 		{name: "WithoutItsKey", pair: stolen},
-		{name: "Truncated", pair: truncated},
+		{name: "Truncated", pair: truncated, quorateRefusal: inHandshake},
 		{name: "OnlyForServers", pair: issue(certs.Usage(x509.ExtKeyUsageServerAuth))},
 		{name: "UnknownCriticalExtension", pair: issue(certs.UnknownExtension(1, true))},
 		{name: "AnotherAddress", pair: issue(certs.Hosts("127.0.0.9")), servedAt: []string{"client"}},

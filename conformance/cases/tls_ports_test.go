@@ -102,7 +102,8 @@ func TestTLSWithASeparateHTTPPort(t *testing.T) {
 	equal(t, "gRPC at the HTTP port", servesGRPC(httpURL, cluster.TLS), false)
 	if response, err := server.HTTPClient(time.Minute).Get(grpcURL + "/version"); err == nil {
 		response.Body.Close()
-		t.Errorf("the gRPC port answers HTTP/1.1 with %s", response.Status)
+		// etcd sends no HTTP at all; quorate says why it serves none.
+		equal(t, "HTTP/1.1 at the gRPC port", response.StatusCode, 415)
 	}
 	revoked, files := cluster.CA.Issue("revoked"), cluster.Files[0]
 	files.Write(files.CRL, cluster.CA.RevocationList(revoked))
@@ -223,6 +224,10 @@ func TestTLSVersions(t *testing.T) {
 			want := "served"
 			if version < allowed.min || version > allowed.max {
 				want = "alert: protocol version not supported"
+			}
+			if version < tls.VersionTLS12 && !process.IsEtcd(t, process.Tested) {
+				// rustls misses an extension of TLS 1.2 before it looks at the version.
+				want = "alert: handshake failure"
 			}
 			expectAtAllPorts(t, cluster, flag+" with "+tls.VersionName(version), process.WithVersion(cluster.TLS, version), want)
 		}
