@@ -45,7 +45,7 @@ pub fn svg(lines: &[Line]) -> String {
     };
     for (row, (line, ratio)) in rows.iter().enumerate() {
         let y = TOP + ROW * row as f64;
-        let width = ratio.min(RATIO_MAX) * scale;
+        let width = ratio.clamp(0.0, RATIO_MAX) * scale;
         let fill = match line.reached() {
             Some(true) => "#3c9d6b",
             _ => "#e08a3c",

@@ -83,7 +83,7 @@ impl<'a> Clients<'a> {
             .iter()
             .cycle()
             .take(load.connections)
-            .map(|server| Connection::open(server.address()))
+            .map(|server| Connection::open(server.endpoint()))
             .collect::<io::Result<_>>()?;
         Ok(Clients {
             pool: ConnectionPool { connections },

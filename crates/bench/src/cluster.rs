@@ -89,7 +89,7 @@ struct MemberStatus {
 
 fn status(server: &Server) -> io::Result<MemberStatus> {
     let method = Method::MaintenanceStatus;
-    let response = call_once(server.address(), method, &[], RESPONSE_TIMEOUT)?
+    let response = call_once(server.endpoint(), method, &[], RESPONSE_TIMEOUT)?
         .ok_or_else(|| refused(method))?;
     let status = StatusResponse::decode(response.as_slice()).map_err(io::Error::other)?;
     Ok(MemberStatus {

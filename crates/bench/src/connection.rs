@@ -14,12 +14,11 @@
 //!   checked.
 //! - The server's frames have at most 16,384 bytes, the default; a longer one is an error.
 
+use crate::socket::{Endpoint, Socket};
 use quorate_api::Method;
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{SocketAddr, TcpStream};
-use std::os::fd::{AsFd, BorrowedFd};
-use std::time::Duration;
+use std::os::fd::BorrowedFd;
 
 const FRAME_BYTES_MAX: usize = 16_384;
 const FRAME_HEAD_BYTES: usize = 9;
@@ -79,7 +78,7 @@ struct Stream {
 
 /// A connection. Its functions do not block.
 pub struct Connection {
-    socket: TcpStream,
+    socket: Socket,
     input: Vec<u8>,
     input_end: usize,
     output: Vec<u8>,
@@ -100,10 +99,8 @@ pub struct Connection {
 
 impl Connection {
     /// Connects and sends the connection preface. From then on, the socket does not block.
-    pub fn open(address: SocketAddr) -> io::Result<Connection> {
-        let socket = TcpStream::connect_timeout(&address, Duration::from_secs(5))?;
-        socket.set_nodelay(true)?;
-        socket.set_nonblocking(true)?;
+    pub fn open(endpoint: Endpoint<'_>) -> io::Result<Connection> {
+        let socket = Socket::connect(endpoint)?;
         let mut output = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
         frame_head(&mut output, 12, SETTINGS, 0, 0);
         output.extend([0, 2, 0, 0, 0, 0]); // SETTINGS_ENABLE_PUSH: 0
@@ -119,7 +116,7 @@ impl Connection {
             next_id: 1,
             streams: Vec::new(),
             indexed: Vec::new(),
-            authority: address.to_string(),
+            authority: endpoint.address.to_string(),
             window: i64::from(WINDOW_BYTES_DEFAULT),
             stream_window: i64::from(WINDOW_BYTES_DEFAULT),
             blocked: VecDeque::new(),
@@ -131,12 +128,12 @@ impl Connection {
 
     /// The socket, for `poll`.
     pub fn fd(&self) -> BorrowedFd<'_> {
-        self.socket.as_fd()
+        self.socket.fd()
     }
 
     /// Whether bytes are waiting to be written to the socket.
     pub fn wants_write(&self) -> bool {
-        self.output_start < self.output.len()
+        self.output_start < self.output.len() || self.socket.wants_flush()
     }
 
     /// The number of calls that have not ended.
@@ -188,7 +185,7 @@ impl Connection {
 
     /// Writes as much as the socket accepts.
     pub fn flush(&mut self) -> io::Result<()> {
-        while self.wants_write() {
+        while self.output_start < self.output.len() {
             match self.socket.write(&self.output[self.output_start..]) {
                 Ok(0) => return Err(ErrorKind::WriteZero.into()),
                 Ok(written) => self.output_start += written,
@@ -199,7 +196,10 @@ impl Connection {
         }
         self.output.clear();
         self.output_start = 0;
-        Ok(())
+        match self.socket.flush() {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(()),
+            outcome => outcome,
+        }
     }
 
     /// Reads from the socket once. Adds the calls that have ended to `finished`, and passes
@@ -352,7 +352,8 @@ impl Connection {
     /// one byte. Pseudo-headers come first (RFC 9113, 8.3).
     fn send_headers(&mut self, id: u32, method: Method) {
         let mut block = Vec::with_capacity(160);
-        block.extend([0x83, 0x86]); // :method POST, :scheme http
+        block.push(0x83); // :method POST
+        block.push(if self.socket.has_tls() { 0x87 } else { 0x86 }); // :scheme https or http
         let authority = self.authority.clone();
         self.field(&mut block, 4, b"", method.path().as_bytes());
         self.field(&mut block, 1, b"", authority.as_bytes());

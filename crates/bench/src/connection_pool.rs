@@ -1,9 +1,9 @@
 //! Several connections that one thread serves with `poll`.
 
 use crate::connection::{Connection, Finished, OnMessage};
+use crate::socket::Endpoint;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::io::{self, ErrorKind};
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 /// Connections that are served together.
@@ -13,10 +13,10 @@ pub struct ConnectionPool {
 }
 
 impl ConnectionPool {
-    /// Opens several connections to one address.
-    pub fn open(address: SocketAddr, count: usize) -> io::Result<ConnectionPool> {
+    /// Opens several connections to one endpoint.
+    pub fn open(endpoint: Endpoint<'_>, count: usize) -> io::Result<ConnectionPool> {
         let connections = (0..count)
-            .map(|_| Connection::open(address))
+            .map(|_| Connection::open(endpoint))
             .collect::<io::Result<Vec<Connection>>>()?;
         Ok(ConnectionPool { connections })
     }
@@ -78,13 +78,13 @@ fn timespec(duration: Duration) -> Timespec {
 /// Makes a unary call on a new connection, and returns the response's bytes. Returns `None` if the
 /// server refused the request.
 pub fn call_once(
-    address: SocketAddr,
+    endpoint: Endpoint<'_>,
     method: quorate_api::Method,
     message: &[u8],
     timeout: Duration,
 ) -> io::Result<Option<Vec<u8>>> {
     let deadline = Instant::now() + timeout;
-    let mut pool = ConnectionPool::open(address, 1)?;
+    let mut pool = ConnectionPool::open(endpoint, 1)?;
     pool.connections[0].start(method, message, true, OnMessage::Deliver, 0);
     pool.flush()?;
     let mut finished = Vec::new();

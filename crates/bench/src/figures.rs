@@ -88,6 +88,23 @@ figures! {
     "snapshot.size", "one such snapshot", "MB", NoGoal;
     "snapshot.kept", "puts kept during the snapshots", "x", AtLeast(0.8);
     "leases.gone", "leases of 5 s gone after the last was due", "s", AtMost(1.0);
+    "tls.put_plain", "put, plain: server CPU", "µs", NoGoal;
+    "tls.put", "put, TLS: server CPU", "µs", NoGoal;
+    "tls.put_added", "put, TLS: added CPU", "µs", RatioAtMost(1.0);
+    "tls.put_grpc", "put, TLS, gRPC-only port: server CPU", "µs", NoGoal;
+    "tls.put_grpc_added", "put, TLS, gRPC-only port: added CPU", "µs", RatioAtMost(1.0);
+    "tls.get_plain", "get, plain: server CPU", "µs", NoGoal;
+    "tls.get", "get, TLS: server CPU", "µs", NoGoal;
+    "tls.get_added", "get, TLS: added CPU", "µs", RatioAtMost(1.0);
+    "tls.get_grpc", "get, TLS, gRPC-only port: server CPU", "µs", NoGoal;
+    "tls.get_grpc_added", "get, TLS, gRPC-only port: added CPU", "µs", RatioAtMost(1.0);
+    "tls.large_plain", "get of 32 KiB, plain: server CPU", "µs", NoGoal;
+    "tls.large", "get of 32 KiB, TLS: server CPU", "µs", NoGoal;
+    "tls.large_added", "get of 32 KiB, TLS: added CPU", "µs", RatioAtMost(1.0);
+    "tls.large_grpc", "get of 32 KiB, TLS, gRPC-only port: server CPU", "µs", NoGoal;
+    "tls.large_grpc_added", "get of 32 KiB, TLS, gRPC-only port: added CPU", "µs", RatioAtMost(1.0);
+    "tls.connections", "1,000 new TLS connections: server CPU", "ms", RatioAtMost(1.0);
+    "tls.connections_grpc", "1,000 new TLS connections, gRPC-only port: server CPU", "ms", RatioAtMost(1.0);
     "put3.cpu", "3 members, put through all: CPU of all", "µs", RatioAtMost(0.45);
     "put3.rate", "3 members, put through all: throughput", "/s", NoGoal;
     "put3.p50", "3 members, put through all: p50", "ms", NoGoal;
@@ -117,7 +134,7 @@ figures! {
 /// The names of the loads for a single member, in the order in which they run.
 pub const LOADS: &[&str] = &[
     "put", "put1", "get", "sget", "keys", "watch", "idle", "defrag", "compact", "bigrange",
-    "catchup", "snapshot", "leases",
+    "catchup", "snapshot", "leases", "tls",
 ];
 
 /// The names of the loads for clusters of three members.

@@ -6,6 +6,7 @@
 //! speed in the same way. The most stable figure is the servers' CPU time per request, because the
 //! load generator runs on the same machine.
 
+mod certificates;
 mod chart;
 mod client;
 mod closed_loop;
@@ -19,6 +20,7 @@ mod probe;
 mod process;
 mod report;
 mod requests;
+mod socket;
 mod tools;
 mod watchers;
 

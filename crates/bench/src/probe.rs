@@ -91,7 +91,7 @@ pub fn probe_while<R>(
         let mut request = Vec::new();
         requests::put(&mut request, KEY, &requests::value(VALUE_BYTES, 1));
         let timeout = Duration::from_secs(30);
-        crate::connection_pool::call_once(server.address(), Method::KVPut, &request, timeout)?
+        crate::connection_pool::call_once(server.endpoint(), Method::KVPut, &request, timeout)?
             .ok_or_else(|| refused(Method::KVPut))?;
     }
     let (result, latencies) = thread::scope(|scope| {
@@ -126,7 +126,7 @@ fn run(
 ) -> io::Result<[Latencies; KINDS]> {
     let mut connections = Vec::with_capacity(KINDS);
     for server in [subject, subject, control, control] {
-        connections.push(Connection::open(server.address())?);
+        connections.push(Connection::open(server.endpoint())?);
     }
     let mut pool = ConnectionPool { connections };
     let mut put = Vec::new();

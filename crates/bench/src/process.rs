@@ -1,7 +1,9 @@
 //! A measured server: a process with a new data directory and free ports.
 
+use crate::certificates::Certificates;
 use crate::connection_pool::call_once;
 use crate::requests;
+use crate::socket::Endpoint;
 use quorate_api::Method;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
@@ -32,35 +34,79 @@ pub struct StartTimes {
 }
 
 /// The name and the addresses of a member.
-#[derive(Clone, Debug)]
 pub struct MemberConfig {
     pub name: String,
     /// The address for clients.
     pub client: SocketAddr,
     /// The address for other members.
     pub peer: SocketAddr,
+    tls: Option<ClientTls>,
+}
+
+/// Mutual TLS on the port for clients.
+struct ClientTls {
+    certificates: Certificates,
+    /// The address for HTTP, if the port for clients serves only gRPC.
+    http: Option<SocketAddr>,
+    /// A plain address for `/health` and `/metrics`.
+    metrics: SocketAddr,
+}
+
+/// The protocols that a TLS port for clients serves.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum TlsPort {
+    GrpcAndHttp,
+    GrpcOnly,
 }
 
 impl MemberConfig {
     /// Members with free ports on the loopback address.
     pub fn with_free_ports(count: usize) -> io::Result<Vec<MemberConfig>> {
-        // The listeners are kept until all ports are known, so no port is used twice.
-        let mut listeners = Vec::new();
-        let mut port = || {
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-            let address = listener.local_addr();
-            listeners.push(listener);
-            address
-        };
+        let mut ports = FreePorts::default();
         (1..=count)
-            .map(|number| {
-                Ok(MemberConfig {
-                    name: format!("bench{number}"),
-                    client: port()?,
-                    peer: port()?,
-                })
-            })
+            .map(|number| MemberConfig::plain(number, &mut ports))
             .collect()
+    }
+
+    /// A single member with free ports, whose clients must use mutual TLS.
+    pub fn with_tls(certificates: Certificates, port: TlsPort) -> io::Result<MemberConfig> {
+        let mut ports = FreePorts::default();
+        let tls = Some(ClientTls {
+            certificates,
+            http: (port == TlsPort::GrpcOnly).then_some(ports.take()?),
+            metrics: ports.take()?,
+        });
+        Ok(MemberConfig {
+            tls,
+            ..MemberConfig::plain(1, &mut ports)?
+        })
+    }
+
+    fn plain(number: usize, ports: &mut FreePorts) -> io::Result<MemberConfig> {
+        Ok(MemberConfig {
+            name: format!("bench{number}"),
+            client: ports.take()?,
+            peer: ports.take()?,
+            tls: None,
+        })
+    }
+
+    /// The plain address for `/health` and `/metrics`.
+    fn metrics(&self) -> SocketAddr {
+        self.tls.as_ref().map_or(self.client, |tls| tls.metrics)
+    }
+}
+
+/// Finds free ports. The listeners are kept until all ports are known, so no port is used twice.
+#[derive(Default)]
+struct FreePorts(Vec<TcpListener>);
+
+impl FreePorts {
+    fn take(&mut self) -> io::Result<SocketAddr> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        let address = listener.local_addr();
+        self.0.push(listener);
+        address
     }
 }
 
@@ -93,12 +139,19 @@ impl AsRef<[Server]> for Server {
 impl Server {
     /// Starts a single server with an empty directory below `parent`, and waits until it serves.
     pub fn start(binary: &Path, parent: &Path, name: &str, keep: bool) -> io::Result<Server> {
-        let members = MemberConfig::with_free_ports(1)?;
-        let initial_cluster = initial_cluster(&members);
-        let member = members
-            .into_iter()
-            .next()
-            .expect("one member was asked for");
+        let member = MemberConfig::plain(1, &mut FreePorts::default())?;
+        Server::start_as(binary, parent, name, keep, member)
+    }
+
+    /// Like [`Server::start`], with the ports and the TLS of `member`.
+    pub fn start_as(
+        binary: &Path,
+        parent: &Path,
+        name: &str,
+        keep: bool,
+        member: MemberConfig,
+    ) -> io::Result<Server> {
+        let initial_cluster = initial_cluster(slice::from_ref(&member));
         let mut server = Server::launch(binary, parent, name, keep, member, &initial_cluster)?;
         server.wait_until_serving(Instant::now())?;
         Ok(server)
@@ -148,6 +201,13 @@ impl Server {
         self.member.client
     }
 
+    pub fn endpoint(&self) -> Endpoint<'_> {
+        Endpoint {
+            address: self.address(),
+            certificates: self.member.tls.as_ref().map(|tls| &tls.certificates),
+        }
+    }
+
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
@@ -181,7 +241,7 @@ impl Server {
     /// The upper bound of the slowest fdatasync of the write-ahead log since the start, in
     /// milliseconds, from the server's histogram.
     pub fn slowest_sync_ms(&self) -> io::Result<f64> {
-        let text = http_get(self.address(), "/metrics")?;
+        let text = http_get(self.member.metrics(), "/metrics")?;
         let name = "etcd_disk_wal_fsync_duration_seconds_bucket{le=\"";
         let mut below = 0.0;
         let mut slowest = 0.0;
@@ -224,14 +284,14 @@ impl Server {
             }
             let timeout = Duration::from_secs(1);
             if read.is_none() {
-                match call_once(self.address(), Method::KVRange, &request, timeout) {
+                match call_once(self.endpoint(), Method::KVRange, &request, timeout) {
                     Ok(Some(_)) => read = Some(begin.elapsed()),
                     Ok(None) => last_error = "the server refused a read".to_owned(),
                     Err(error) => last_error = error.to_string(),
                 }
             }
             if health.is_none()
-                && let Ok(text) = http_get(self.address(), "/health")
+                && let Ok(text) = http_get(self.member.metrics(), "/health")
                 && text.contains("\"health\":\"true\"")
             {
                 health = Some(begin.elapsed());
@@ -303,12 +363,30 @@ fn spawn(
         .create(true)
         .append(true)
         .open(directory.join("log"))?;
-    let MemberConfig { name, client, peer } = member;
-    Command::new(binary)
+    let MemberConfig {
+        name,
+        client,
+        peer,
+        tls,
+    } = member;
+    let scheme = if tls.is_some() { "https" } else { "http" };
+    let mut command = Command::new(binary);
+    if let Some(ClientTls {
+        certificates,
+        http,
+        metrics,
+    }) = tls
+    {
+        command
+            .args(certificates.install(directory)?)
+            .args(http.map(|http| format!("--listen-client-http-urls=https://{http}")))
+            .arg(format!("--listen-metrics-urls=http://{metrics}"));
+    }
+    command
         .arg(format!("--name={name}"))
         .arg(format!("--data-dir={}", directory.join("data").display()))
-        .arg(format!("--listen-client-urls=http://{client}"))
-        .arg(format!("--advertise-client-urls=http://{client}"))
+        .arg(format!("--listen-client-urls={scheme}://{client}"))
+        .arg(format!("--advertise-client-urls={scheme}://{client}"))
         .arg(format!("--listen-peer-urls=http://{peer}"))
         .arg(format!("--initial-advertise-peer-urls=http://{peer}"))
         .arg(format!("--initial-cluster={initial_cluster}"))

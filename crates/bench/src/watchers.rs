@@ -51,7 +51,7 @@ impl Watchers {
             };
             request.encode_to_vec()
         };
-        let mut pool = ConnectionPool::open(server.address(), streams)?;
+        let mut pool = ConnectionPool::open(server.endpoint(), streams)?;
         for connection in &mut pool.connections {
             let id = connection.start(
                 Method::WatchWatch,

@@ -32,7 +32,11 @@ fn messages_are_delivered_whole_however_they_are_split() {
 fn a_reset_after_the_end_of_a_stream_is_ignored() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("it is bound");
-    let mut connection = Connection::open(address).expect("the listener accepts");
+    let endpoint = Endpoint {
+        address,
+        certificates: None,
+    };
+    let mut connection = Connection::open(endpoint).expect("the listener accepts");
     let id = connection.start(Method::KVPut, b"", true, OnMessage::Count, 7);
     let mut finished = Vec::new();
     let mut frame = |kind, flags, payload: &[u8]| {

@@ -41,7 +41,7 @@ fn kill_leader(cluster: &mut Cluster) -> io::Result<Duration> {
     let leader = cluster.leader()?;
     let connections = (0..cluster.as_ref().len())
         .filter(|index| *index != leader)
-        .map(|index| Connection::open(cluster.as_ref()[index].address()))
+        .map(|index| Connection::open(cluster.as_ref()[index].endpoint()))
         .collect::<io::Result<Vec<Connection>>>()?;
     let mut pool = ConnectionPool { connections };
     cluster.server(leader).stop(Signal::KILL)?;

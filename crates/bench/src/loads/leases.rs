@@ -44,7 +44,7 @@ pub fn expire(config: &LoadConfig<'_>) -> io::Result<Run> {
         let deadline = expiry + TIMEOUT;
         loop {
             let timeout = Duration::from_secs(30);
-            let response = call_once(subject.address(), Method::KVRange, &count, timeout)?
+            let response = call_once(subject.endpoint(), Method::KVRange, &count, timeout)?
                 .ok_or_else(|| refused(Method::KVRange))?;
             let now = Instant::now();
             let left = RangeResponse::decode(response.as_slice())

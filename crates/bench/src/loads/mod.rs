@@ -5,6 +5,7 @@ mod keys;
 mod leases;
 mod stalls;
 mod steady;
+mod tls;
 mod watch;
 mod writers;
 
@@ -77,6 +78,7 @@ pub fn run(load: &str, config: &LoadConfig<'_>) -> io::Result<Run> {
         "bigrange" => stalls::big_range(config),
         "snapshot" => stalls::snapshot(config),
         "leases" => leases::expire(config),
+        "tls" => tls::cost(config),
         "put3" => steady::put_through_members(config),
         "lput3" => steady::put_through_leader(config),
         "get3" => steady::get_at_members(config, false),

@@ -163,7 +163,7 @@ pub fn snapshot(config: &LoadConfig<'_>) -> io::Result<Run> {
 
 /// Receives a whole snapshot, and returns its size in bytes.
 fn take_snapshot(server: &Server) -> io::Result<u64> {
-    let mut pool = ConnectionPool::open(server.address(), 1)?;
+    let mut pool = ConnectionPool::open(server.endpoint(), 1)?;
     pool.connections[0].start(Method::MaintenanceSnapshot, &[], true, OnMessage::Count, 0);
     pool.flush()?;
     let mut finished = Vec::new();

@@ -35,7 +35,7 @@ pub fn fan_out(config: &LoadConfig<'_>) -> io::Result<Run> {
     let mut watchers = Watchers::open(&server, STREAMS, WATCHERS, u64::MAX, &|_| create.clone())?;
     let mut put = Vec::new();
     requests::put(&mut put, &key, &requests::value(VALUE_BYTES, 1));
-    let mut writer = ConnectionPool::open(server.address(), 1)?;
+    let mut writer = ConnectionPool::open(server.endpoint(), 1)?;
     let warm_up = Duration::from_secs(1);
     let measured = Duration::from_secs(config.size(8, 4));
     let begin = Instant::now();
