@@ -183,7 +183,8 @@ pub(crate) fn chain(error: &(dyn std::error::Error + 'static)) -> String {
     let mut source = error.source();
     while let Some(cause) = source {
         text.push_str(": ");
-        text.push_str(&cause.to_string());
+        let of_connection = cause.downcast_ref().map(quorate_tls::error_text);
+        text.push_str(&of_connection.unwrap_or_else(|| cause.to_string()));
         source = cause.source();
     }
     text

@@ -73,7 +73,9 @@ async fn fetch(dialer: &Dialer, path: &str) -> std::result::Result<(StatusCode, 
     tokio::select! {
         received = &mut response => received,
         // If the server closes the connection after its response, the connection ends first, and
-        // `page` has the result.
-        _ = &mut connection => response.await,
+        // `response` has the result. An error of the connection says more than that of the request.
+        ended = &mut connection => {
+            response.await.map_err(|failed| ended.err().map_or(failed, |error| chain(&error)))
+        }
     }
 }

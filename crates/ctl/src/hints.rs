@@ -2,9 +2,11 @@
 //! a terminal or with `--debug`, so scripts never see them.
 
 use crate::cli::Globals;
+use crate::session;
 use quorate_cli::Invocation;
 use quorate_cli::colour::{Colour, Stream, coloured};
 use quorate_cli::streams::write_err;
+use quorate_client::{Client, Error};
 use std::io::{IsTerminal, stderr};
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -20,20 +22,21 @@ pub async fn write(invocation: &Invocation, message: &str) {
         return;
     }
     let mut hints: Vec<String> = about(message).map(str::to_owned).into_iter().collect();
-    if message.contains("deadline exceeded") || message.contains("code = Unavailable") {
-        hints.extend(probe(&endpoints(invocation)).await);
+    let without_answer = [
+        "deadline exceeded",
+        "code = Unavailable",
+        "unhealthy cluster",
+    ];
+    // A wrong configuration was reported before.
+    if without_answer.iter().any(|text| message.contains(text))
+        && let Ok(globals) = Globals::without_warnings(&invocation.path, &invocation.flags)
+    {
+        hints.extend(probe(&globals).await);
     }
     for hint in hints {
         let hint = coloured(format_args!("hint: {hint}"), Colour::Dim, Stream::Stderr);
         write_err(format!("  {hint}\n").as_bytes());
     }
-}
-
-/// The configured endpoints; none if the configuration is wrong, which was reported before.
-fn endpoints(invocation: &Invocation) -> Vec<String> {
-    Globals::without_warnings(&invocation.path, &invocation.flags)
-        .map(|globals| globals.endpoints)
-        .unwrap_or_default()
 }
 
 /// The usual cause of an error.
@@ -82,10 +85,10 @@ fn about(message: &str) -> Option<&'static str> {
         .map(|(_, hint)| *hint)
 }
 
-/// Tests a TCP connection to each endpoint, and describes the result.
-async fn probe(endpoints: &[String]) -> Vec<String> {
+/// Tests a connection to each endpoint, and describes the result.
+async fn probe(globals: &Globals) -> Vec<String> {
     let mut hints = Vec::new();
-    for endpoint in endpoints {
+    for endpoint in &globals.endpoints {
         let address = endpoint
             .split_once("://")
             .map_or(endpoint.as_str(), |(_, rest)| rest);
@@ -97,18 +100,27 @@ async fn probe(endpoints: &[String]) -> Vec<String> {
                 "does not respond: is the host name right, or is there a firewall?".to_owned()
             }
             Ok(Err(error)) => format!("cannot be reached: {}", quorate_go::system::text(&error)),
-            Ok(Ok(_)) if endpoint.starts_with("https") => {
-                "accepts connections; does it use TLS, with a certificate that --cacert trusts?"
-                    .to_owned()
-            }
-            Ok(Ok(_)) => {
-                "accepts connections; does it need TLS (https://), or has the cluster no leader?"
-                    .to_owned()
-            }
+            Ok(Ok(_)) => match request_failure(globals, endpoint).await {
+                Some(reason) if reason.contains("remote error: tls") => format!("refuses this client; check --cert and --key: {reason}"),
+                Some(reason) if reason.contains("TLS handshake") => format!("is not trusted, or has no TLS; check --cacert and the URL: {reason}"),
+                Some(_) => "accepts connections; does it need TLS (https://), or has the cluster no leader?".to_owned(),
+                None => "responds; is it a port for clients, and has the cluster a leader?".to_owned(),
+            },
         };
         hints.push(format!("{endpoint} {reason}"));
     }
     hints
+}
+
+/// Why a request with the configured certificates gets no response, if it gets none.
+async fn request_failure(globals: &Globals, endpoint: &str) -> Option<String> {
+    let client = Client::new(&[endpoint], &session::options(globals).ok()?).ok()?;
+    match timeout(PROBE_LIMIT, client.http_get(endpoint, "/version")).await {
+        Ok(Ok(_)) => None,
+        Ok(Err(Error::Http { reason, .. })) => Some(reason),
+        Ok(Err(error)) => Some(error.to_string()),
+        Err(elapsed) => Some(elapsed.to_string()),
+    }
 }
 
 #[cfg(test)]

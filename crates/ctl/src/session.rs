@@ -167,7 +167,7 @@ pub fn user(user: &str, password: &str, prompt: &str) -> Result<Option<Credentia
 }
 
 /// The client's options for the global flags.
-fn options(globals: &Globals) -> Result<Options, Exit> {
+pub fn options(globals: &Globals) -> Result<Options, Exit> {
     let server_name = match globals.insecure_discovery {
         true => String::new(),
         false => globals.discovery_domain.clone(),

@@ -48,6 +48,9 @@ impl FileContent {
             .collect();
         match certificates {
             None => Err(self.error("x509: malformed certificate")),
+            Some(none) if none.is_empty() && self.private_key().is_ok() => Err(self.error(
+                "tls: failed to find certificate PEM data in certificate input, but did find a private key; PEM inputs may have been switched",
+            )),
             Some(none) if none.is_empty() => {
                 Err(self.error("tls: failed to find any PEM data in certificate input"))
             }

@@ -67,7 +67,7 @@ pub fn ca(common_name: &str, validity: Validity) -> Result<Generated, Error> {
     let mut params = params(DnType::CommonName, common_name, &[], validity)?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyCertSign, CrlSign];
-    let key = rcgen::KeyPair::generate()?;
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     Ok(generated(&params.self_signed(&key)?, &key, validity))
 }
 
@@ -140,7 +140,7 @@ impl Authority {
             [] => vec![ClientAuth],
             _ => vec![ServerAuth, ClientAuth],
         };
-        let key = rcgen::KeyPair::generate()?;
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let signed = params.signed_by(&key, &self.issuer)?;
         if Certificate::parse(signed.der())
             .is_none_or(|new| new.encoded.issuer != ca.encoded.subject)

@@ -322,6 +322,8 @@ fn generated_certificates_are_good_for_their_hosts_and_roles_alone() {
     let issue = |hosts: &[String]| authority.issue("name", hosts, validity(u64::MAX));
     let client = pair_of(&issue(&[]).unwrap());
     assert!(client.chain()[0].excludes_servers);
+    let p256 = [rustls::SignatureScheme::ECDSA_NISTP256_SHA256];
+    assert!(client.certified.key.choose_scheme(&p256).is_some());
     assert_eq!(client.chain()[0].not_after, root.not_after);
     let policy = trusting(&root.certificate);
     for (host, is_valid) in [

@@ -10,7 +10,7 @@ use crate::sink::SINK_LIMIT_BYTES;
 use bytes::{BufMut, Bytes, BytesMut};
 use h2::server::SendResponse;
 use h2::{Reason, SendStream};
-use http::header::{CONTENT_LENGTH, DATE};
+use http::header::{CONTENT_LENGTH, DATE, EXPECT};
 use http::{HeaderMap, Method, Response, StatusCode, request};
 use http_body::Body as _;
 use http_body_util::combinators::UnsyncBoxBody;
@@ -53,10 +53,18 @@ impl PlainRequest {
     pub fn open(
         parts: request::Parts,
         incoming: Incoming,
-        respond: SendResponse<Piece>,
+        mut respond: SendResponse<Piece>,
         head: Charge,
         round: &Round,
     ) -> PlainRequest {
+        if parts
+            .headers
+            .get(EXPECT)
+            .is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"100-continue"))
+        {
+            // If the client has reset the stream, reading the body will show it.
+            drop(respond.send_informational(without_body(StatusCode::CONTINUE)));
+        }
         let until = round.now + round.limits.http_body_time_max;
         PlainRequest {
             respond,
@@ -230,11 +238,15 @@ impl PlainRequest {
     }
 
     fn refuse(&mut self, status: StatusCode) -> Progress {
-        let mut response = Response::new(());
-        *response.status_mut() = status;
-        drop(self.respond.send_response(response, true));
+        drop(self.respond.send_response(without_body(status), true));
         Progress::Ended
     }
+}
+
+fn without_body(status: StatusCode) -> Response<()> {
+    let mut response = Response::new(());
+    *response.status_mut() = status;
+    response
 }
 
 /// Adds the headers that hyper adds in HTTP/1, and removes those that HTTP/2 forbids.

@@ -58,6 +58,11 @@ impl ServerError {
             ServerError::Listen(error) if error.source.kind() == ErrorKind::AddrInUse => {
                 Some("another server listens there already")
             }
+            ServerError::Tls(TlsError::File(error))
+                if error.reason == quorate_tls::KEY_MISMATCH =>
+            {
+                Some("the key must be that of the first certificate in the certificate file")
+            }
             _ => None,
         }
     }

@@ -174,6 +174,7 @@ impl Handshakes {
             "server-name" = rejection.server_name,
             "ip-addresses" = certificate.map(|shown| short_list(&shown.ip_addresses)),
             "dns-names" = certificate.map(|shown| short_list(&shown.dns_names)),
+            "subject" = certificate.map(|shown| format!("CN={:.LOGGED_NAME_CHARS_MAX$}", shown.common_name)),
             "error" = rejection.error,
             "not-logged-before" = (connections > 1).then_some(connections - 1),
             "rejected connection on {side} endpoint"

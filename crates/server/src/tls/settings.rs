@@ -143,6 +143,11 @@ impl Settings {
                 "the {side} port has no trusted CA file and asks for no certificate; allowed names and revocation lists keep nobody out"
             );
         }
+        if self.client_cert_auth && self.ca_file.is_none() {
+            tracing::warn!(
+                "the {side} port has no trusted CA file; it accepts certificates of every CA that the system trusts"
+            );
+        }
         self.protocol = config
             .tls_protocol()
             .expect("the configuration was checked");

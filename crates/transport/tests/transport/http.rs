@@ -184,3 +184,17 @@ async fn a_head_request_over_http_2_gets_the_length_and_no_body() {
     assert_eq!(outcome.headers["content-length"], "3000000");
     assert!(outcome.data.is_empty() && outcome.headers.contains_key("date"));
 }
+
+#[tokio::test]
+async fn a_client_that_waits_with_its_body_is_told_to_continue_over_http_2() {
+    let server = Server::with(Limits {
+        plain_http2: true,
+        ..Limits::default()
+    });
+    let headers = [("content-type", "text/plain"), ("expect", "100-continue")];
+    let (mut response, mut send) = begin(&server.client().await, with_headers("/", &headers)).await;
+    let interim = std::future::poll_fn(|cx| response.poll_informational(cx)).await;
+    assert_eq!(interim.unwrap().unwrap().status(), 100);
+    send.send_data(Bytes::new(), true).unwrap();
+    assert_eq!(response.await.unwrap().status(), 200);
+}
