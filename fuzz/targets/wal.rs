@@ -212,7 +212,7 @@ fn use_on(disk: &Arc<dyn Disk>, at: &Snapshot, before: Recovered) {
         }
     );
     let indexes = found.entries.iter().map(|entry| entry.index);
-    assert!(indexes.eq((at.index..).skip(1).take(found.entries.len())));
+    assert!(indexes.eq((at.index..=u64::MAX).skip(1).take(found.entries.len())));
 
     // Raft takes no entry of the highest index, so no log has one, nor needs a segment behind it.
     let index = wal.last_index().saturating_add(1);
