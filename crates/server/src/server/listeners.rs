@@ -49,8 +49,17 @@ impl Bound {
     }
 }
 
+/// Binds a socket for each URL. An address that is given twice is an error, so no URL undoes the TLS of another.
+pub fn bind_each(urls: &[Url]) -> Result<Vec<Bound>, ListenError> {
+    let mut all = Vec::new();
+    for url in urls.chunks(1) {
+        all.extend(bind_shared(url)?);
+    }
+    Ok(all)
+}
+
 /// Binds a socket for each address. An address that is given with and without TLS takes both.
-pub fn bind_all(urls: &[Url]) -> Result<Vec<Bound>, ListenError> {
+pub fn bind_shared(urls: &[Url]) -> Result<Vec<Bound>, ListenError> {
     let mut all = Vec::new();
     for (place, url) in urls.iter().enumerate() {
         let is_same = |other: &&Url| other.address() == url.address();
@@ -132,8 +141,24 @@ mod tests {
     use std::net::TcpStream;
 
     #[test]
+    fn urls_with_and_without_tls_share_a_socket_only_on_request() {
+        let urls =
+            ["http://127.0.0.1:0", "https://127.0.0.1:0"].map(|url| Url::parse(url).unwrap());
+        let kinds = |all: Vec<Bound>| -> Vec<_> {
+            all.iter()
+                .map(|bound| (bound.takes_plain, bound.takes_tls))
+                .collect()
+        };
+        assert_eq!(kinds(bind_shared(&urls).unwrap()), [(true, true)]);
+        assert_eq!(
+            kinds(bind_each(&urls).unwrap()),
+            [(true, false), (false, true)]
+        );
+    }
+
+    #[test]
     fn the_unspecified_address_takes_clients_of_both_families() {
-        let bound = bind_all(&[Url::parse("http://0.0.0.0:0").unwrap()]).unwrap();
+        let bound = bind_shared(&[Url::parse("http://0.0.0.0:0").unwrap()]).unwrap();
         let port = bound[0].address.parse::<SocketAddr>().unwrap().port();
         TcpStream::connect(("127.0.0.1", port)).unwrap();
         let has_ipv6 = TcpListener::bind("[::1]:0").is_ok();
@@ -144,7 +169,7 @@ mod tests {
     fn hundreds_of_connections_may_wait_to_be_accepted() {
         let system_max = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap();
         let count = system_max.trim().parse::<usize>().unwrap().min(300);
-        let listeners = bind_all(&[Url::parse("http://127.0.0.1:0").unwrap()]).unwrap();
+        let listeners = bind_shared(&[Url::parse("http://127.0.0.1:0").unwrap()]).unwrap();
         let Listener::Tcp(listener) = &listeners[0].listener else {
             panic!("it listens on TCP");
         };
@@ -160,7 +185,7 @@ mod tests {
         let taken = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = taken.local_addr().unwrap().port();
         let url = format!("http://localhost:{port}");
-        let Err(error) = bind_all(&[Url::parse(&url).unwrap()]) else {
+        let Err(error) = bind_shared(&[Url::parse(&url).unwrap()]) else {
             panic!("two sockets listen at one port");
         };
         assert_eq!(

@@ -4,7 +4,7 @@ use super::boot_settings::boot_settings;
 use super::bootstrap::{check_data, first_start};
 use super::data_dir;
 use super::error::{ServerError, system};
-use super::listeners::{Bound, bind_all};
+use super::listeners::{Bound, bind_each, bind_shared};
 use super::process::{processors, raise_descriptor_limit};
 use super::settings_log::log_settings;
 use crate::config::{Config, Gate};
@@ -134,15 +134,15 @@ fn listen(config: &Config) -> Result<(Vec<Bound>, Listeners), ServerError> {
         "configuring peer listeners"
     );
     let peers =
-        bind_all(&config.listen_peer_urls).map_err(logged("creating peer listener failed"))?;
+        bind_each(&config.listen_peer_urls).map_err(logged("creating peer listener failed"))?;
     tracing::info!(
         "listen-client-urls" = list(&config.listen_client_urls),
         "configuring client listeners"
     );
     let listeners = Listeners {
-        clients: bind_all(&config.listen_client_urls)?,
-        http_clients: bind_all(&config.listen_client_http_urls)?,
-        metrics: bind_all(&config.listen_metrics_urls)?,
+        clients: bind_shared(&config.listen_client_urls)?,
+        http_clients: bind_shared(&config.listen_client_http_urls)?,
+        metrics: bind_each(&config.listen_metrics_urls)?,
     };
     Ok((peers, listeners))
 }

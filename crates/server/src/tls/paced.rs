@@ -21,6 +21,7 @@ const HANDSHAKE_FAILURE: [u8; 7] = [21, 3, 3, 0, 2, 2, 40];
 pub struct Paced {
     socket: Socket,
     read_this_turn: usize,
+    has_paused: bool,
 }
 
 impl Paced {
@@ -28,6 +29,7 @@ impl Paced {
         Paced {
             socket,
             read_this_turn: 0,
+            has_paused: false,
         }
     }
 }
@@ -38,17 +40,20 @@ impl AsyncRead for Paced {
         cx: &mut Context<'_>,
         into: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let (read_before, filled_before) = (
-            std::mem::take(&mut self.read_this_turn),
-            into.filled().len(),
-        );
-        if read_before >= TURN_BYTES {
+        if self.read_this_turn >= TURN_BYTES {
+            // Twice: tokio-rustls hides a pause from its caller if it has plaintext to return.
+            self.has_paused = !self.has_paused;
+            if !self.has_paused {
+                self.read_this_turn = 0;
+            }
             let _woken_after_others = pin!(yield_now()).poll(cx);
             return Poll::Pending;
         }
+        let filled_before = into.filled().len();
         let read = Pin::new(&mut self.socket).poll_read(cx, into);
-        if read.is_ready() {
-            self.read_this_turn = read_before + into.filled().len() - filled_before;
+        match read {
+            Poll::Ready(_) => self.read_this_turn += into.filled().len() - filled_before,
+            Poll::Pending => self.read_this_turn = 0,
         }
         read
     }
@@ -99,8 +104,8 @@ mod tests {
                 .is_ready()
         };
         assert_eq!(
-            [TURN_BYTES - 1, 1, 1, 1].map(is_read),
-            [true, true, false, true]
+            [TURN_BYTES - 1, 1, 1, 1, 1].map(is_read),
+            [true, true, false, false, true]
         );
     }
 }

@@ -210,3 +210,39 @@ async fn a_handshake_does_not_wait_behind_the_flood_of_another_address() {
     let place = all.pop().unwrap().await.unwrap();
     assert!(place < 100, "{place}");
 }
+
+#[tokio::test]
+async fn a_flood_of_key_updates_is_read_in_turns() {
+    use quorate_tls::rustls::ClientConnection;
+    use std::io::Write;
+    const DATA_BYTES: usize = 200;
+
+    let files = Files::new("server");
+    let settings = Settings {
+        pair: Some(["own.crt", "own.key"].map(|name| files.0.join(name))),
+        ..Settings::default()
+    };
+    let handshakes = Handshakes::start(Arc::new(Credentials::read(settings).unwrap()), 1).unwrap();
+    let (socket, accepting) = connect(&handshakes, PortRules::default());
+    let config = Protocol::default().client(None, quorate_tls::Verifier::new(None), &[]);
+    let connecting =
+        tokio_rustls::TlsConnector::from(config).connect("localhost".try_into().unwrap(), socket);
+    let (connected, accepted) = tokio::join!(connecting, accepting);
+    let (mut socket, mut client): (_, ClientConnection) = connected.unwrap().into_inner();
+    let mut flood = Vec::new();
+    for _ in 0..DATA_BYTES {
+        for _ in 0..20 {
+            client.refresh_traffic_keys().unwrap();
+        }
+        client.writer().write_all(b"x").unwrap();
+        client.write_tls(&mut flood).unwrap();
+    }
+    socket.write_all(&flood).await.unwrap();
+
+    let (mut server, mut read) = (accepted.unwrap().0, Vec::with_capacity(1000));
+    server.read_u8().await.unwrap();
+    let one_turn =
+        std::pin::pin!(server.read_to_end(&mut read)).poll(&mut Context::from_waker(Waker::noop()));
+    assert!(one_turn.is_pending());
+    assert!(read.len() < DATA_BYTES / 2, "{}", read.len());
+}
