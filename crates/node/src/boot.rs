@@ -147,6 +147,8 @@ pub struct Found {
     pub commit: u64,
     /// The newest revision of the store.
     pub revision: i64,
+    /// The consistent index of the database that was there, if one that came with a snapshot has replaced it.
+    pub replaced_index: Option<u64>,
     /// A torn tail that was repaired.
     pub repaired: Option<quorate_wal::Repair>,
 }
@@ -270,6 +272,7 @@ fn restart(disk: &Arc<dyn Disk>, boot: &Boot, store: Store, db: Db) -> Result<Pa
     let mut found = Found {
         initialized: true,
         entries: recovered.entries.len(),
+        replaced_index: (at.index > applied).then_some(applied),
         repaired: recovered.repaired.take(),
         ..Found::default()
     };

@@ -182,6 +182,13 @@ fn boot_member(
             .map_err(logged("bootstrap failed"))?;
     }
     let booted = boot(disk, settings).map_err(failed)?;
+    if let Some(replaced) = booted.found.replaced_index {
+        tracing::info!(
+            "consistent-index" = replaced,
+            "snapshot-index" = booted.found.consistent_index,
+            "Recovering from snapshot backend"
+        );
+    }
     tracing::info!(
         "consistent-index" = booted.found.consistent_index,
         "commit-index" = booted.found.commit,
