@@ -120,23 +120,17 @@ fn a_forwarded_write_is_sent_once_though_its_answer_is_lost() {
         _ => Act::Answer(NOT_FOUND.to_vec()),
     });
     member.transport.set_peer(0x76, vec![raw.url()]);
-    // A connection is kept then.
-    for _ in 0..4 {
+    // The write gets the heartbeat's connection only if the member has read that answer by then.
+    let went_on_a_kept_connection = (0..10_000).any(|_| {
         member.transport.send(vec![heartbeat(0x75, 0x76)]);
         raw.wait(|heard| heard.method == "POST");
-    }
-    member.transport.send(vec![write]);
-    member.wait_for(Told::Unreachable(0x76));
-    let came: Vec<usize> = raw
-        .heard
-        .try_iter()
-        .filter(is_write)
-        .map(|heard| heard.before)
-        .collect();
-    assert!(
-        matches!(came[..], [before] if before > 0),
-        "once, and on a connection that was kept: {came:?}"
-    );
+        member.transport.send(vec![write.clone()]);
+        member.wait_for(Told::Unreachable(0x76));
+        let came: Vec<Heard> = raw.heard.try_iter().filter(&is_write).collect();
+        assert_eq!(came.len(), 1);
+        came[0].before > 0
+    });
+    assert!(went_on_a_kept_connection);
 }
 
 #[test]
