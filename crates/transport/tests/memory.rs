@@ -144,7 +144,7 @@ fn a_byte_that_nobody_reads_keeps_nothing_of_what_came_around_it() {
             socket.write_all(&some).unwrap();
         }
         ping(&mut socket);
-        let grown = resident_mib() - before;
+        let grown = resident_mib().saturating_sub(before);
         assert!(grown < 20, "{name}: 8,000 bytes keep {grown} MiB");
     }
 }

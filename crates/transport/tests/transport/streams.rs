@@ -259,13 +259,20 @@ async fn small_messages_that_wait_leave_together() {
     let client = server.client().await;
     let (response, _send) = begin(&client, request("/t.T/Chat")).await;
     let sink = server.opened().await;
-    let mut batch = WakeBatch::new();
     let sizes = [0, 1, 100, 15_000, 3000, 20_000, 7, 8];
-    for (n, size) in sizes.iter().enumerate() {
-        sink.send_in(vec![n as u8; *size].into(), &mut batch);
-    }
-    sink.close_in(Status::ok(), &mut batch);
-    batch.flush();
+    // On the connection's thread, so that it sends none before all are queued.
+    let (_later, mut later) = begin(&client, request("/t.T/Later")).await;
+    later.send_data(framed(b"x"), true).unwrap();
+    let (_, responder, _) = server.later_call().await;
+    let sending = sink.clone();
+    let queue = move || {
+        for (n, size) in sizes.iter().enumerate() {
+            sending.send(vec![n as u8; *size].into());
+        }
+        sending.close(Status::ok());
+        Ok(Bytes::new().into())
+    };
+    responder.respond_with(queue, &mut WakeBatch::new());
     let (_, mut body) = response.await.unwrap().into_parts();
     let (mut data, mut payloads) = (Vec::new(), 0);
     while let Some(part) = body.data().await {

@@ -81,7 +81,7 @@ fn what_nobody_takes_gives_the_file_back() {
     let mut snapshot = served.open(Method::MaintenanceSnapshot, &());
     assert!(served.next(&mut snapshot).is_ok());
 
-    let later = Instant::now() + STALLED_MAX + Duration::from_secs(1);
+    let later = Instant::now() + 2 * STALLED_MAX;
     assert!(served.services.long_answers.older(later).is_some());
     served.services.look_at_clock(later);
     assert_eq!(served.services.long_answers.older(later), None);
