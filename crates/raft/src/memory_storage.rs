@@ -20,6 +20,8 @@ pub struct MemoryStorage {
     /// The newest entry that has been compacted, or that a snapshot has replaced.
     compacted: EntryId,
     entries: VecDeque<Entry>,
+    /// For each entry, the bytes of data in all entries before it, compacted ones included.
+    offsets: VecDeque<u64>,
 }
 
 impl MemoryStorage {
@@ -59,6 +61,35 @@ impl MemoryStorage {
         self.entries.is_empty()
     }
 
+    /// The entries in memory.
+    pub fn iter(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.iter()
+    }
+
+    /// The bytes of data in the entries in memory that come after `after`, up to and including `last`.
+    pub fn bytes_between(&self, after: u64, last: u64) -> u64 {
+        self.offset_after(last)
+            .saturating_sub(self.offset_after(after))
+    }
+
+    /// The lowest index after which the entries in memory up to `last` have at most `bytes` of data.
+    pub fn index_before(&self, last: u64, bytes: u64) -> u64 {
+        let from = self.offset_after(last).saturating_sub(bytes);
+        self.compacted.index + self.offsets.partition_point(|offset| *offset < from) as u64
+    }
+
+    fn offset_after(&self, index: u64) -> u64 {
+        let next = position(index.saturating_sub(self.compacted.index));
+        match (
+            self.offsets.get(next),
+            self.offsets.back().zip(self.entries.back()),
+        ) {
+            (Some(offset), _) => *offset,
+            (None, Some((offset, last))) => offset + last.data.len() as u64,
+            (None, None) => 0,
+        }
+    }
+
     /// Replaces the whole log with a snapshot, which must be newer than the present one.
     pub fn apply_snapshot(&mut self, snapshot: Snapshot) -> Result<(), StorageError> {
         let have = self.snapshot.metadata.index;
@@ -70,6 +101,7 @@ impl MemoryStorage {
             index: snapshot.metadata.index,
         };
         self.entries.clear();
+        self.offsets.clear();
         self.start_conf_state = None;
         self.snapshot = snapshot;
         Ok(())
@@ -104,9 +136,11 @@ impl MemoryStorage {
         let term = self.term(index)?;
         let count = position(index - self.compacted.index);
         self.entries.drain(..count);
+        self.offsets.drain(..count);
         // Gives memory back when the log has shrunk to a quarter.
         if self.entries.capacity() > 4 * self.entries.len().max(256) {
             self.entries.shrink_to(2 * self.entries.len());
+            self.offsets.shrink_to(2 * self.offsets.len());
         }
         self.compacted = EntryId { term, index };
         Ok(())
@@ -133,9 +167,13 @@ impl MemoryStorage {
         );
         self.entries
             .truncate(position(start - self.compacted.index - 1));
+        self.offsets.truncate(self.entries.len());
+        let mut offset = self.offset_after(start - 1);
         for (entry, index) in entries.iter().zip(start..) {
             assert_eq!(entry.index, index, "entries to append are not consecutive");
             self.entries.push_back(entry.clone());
+            self.offsets.push_back(offset);
+            offset += entry.data.len() as u64;
         }
     }
 }

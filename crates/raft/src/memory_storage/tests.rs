@@ -129,3 +129,23 @@ fn snapshots_only_go_forward() {
     );
     assert_eq!(storage.last_index(), 5);
 }
+
+#[test]
+fn bytes_are_counted_through_truncation_and_compaction() {
+    let entry = |(index, bytes)| Entry {
+        index,
+        term: 1,
+        data: vec![0; bytes].into(),
+        ..Entry::default()
+    };
+    let mut storage = MemoryStorage::new();
+    assert_eq!(storage.bytes_between(0, 9), 0);
+    storage.append(&[(1, 1), (2, 20), (3, 999), (4, 999)].map(entry));
+    storage.append(&[(3, 300), (4, 4_000)].map(entry));
+    assert_eq!(storage.bytes_between(0, 9), 4_321);
+    storage.compact(1).unwrap();
+    assert_eq!(storage.bytes_between(0, 3), 320);
+    assert_eq!(storage.bytes_between(3, 2), 0);
+    let before = [0, 3_999, 4_000, 4_319, 4_320].map(|bytes| storage.index_before(4, bytes));
+    assert_eq!(before, [4, 4, 3, 2, 1]);
+}
