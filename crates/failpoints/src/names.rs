@@ -9,16 +9,16 @@
 /// | `afterWritebackBuf` | after what was applied became visible | any write |
 /// | `applyAfterOpenSnapshot` | after a received database has replaced the old one, on the log's thread | a snapshot for a member that lags |
 /// | `applyBeforeOpenSnapshot` | at the same place as `raftBeforeApplySnap` | a snapshot for a member that lags |
-/// | `beforeApplyOneConfChange` | before a change of the membership is applied, in the member's loop | a change, or a start that applies one |
-/// | `beforeApplyOneEntryNormal` | before an entry is applied, in the member's loop | any write |
+/// | `beforeApplyOneConfChange` | before a change of the membership is applied, in the replica's loop | a change, or a start that applies one |
+/// | `beforeApplyOneEntryNormal` | before an entry is applied, in the replica's loop | any write |
 /// | `beforeCheckpointInLeaseRenew` | before a lease is renewed, on the client's connection | a renewal |
 /// | `beforeCommit` | before a commit of the file | any write |
 /// | `beforeLookupWhenLeaseTimeToLive` | before a lease is looked up | a request for its time to live |
 /// | `beforePublishing` | before the member's attributes are proposed | the start |
 /// | `beforeRangeStreamChunk` | before a chunk of a range stream is made | a range stream |
-/// | `beforeSendWatchResponse` | before a message to a watch stream, in the member's loop | a watch |
+/// | `beforeSendWatchResponse` | before a message to a watch stream, in the replica's loop | a watch |
 /// | `beforeStartDBTxn` | before the start of its transaction | any write |
-/// | `beforeWritebackBuf` | before what was applied becomes visible, in the member's loop | any write |
+/// | `beforeWritebackBuf` | before what was applied becomes visible, in the replica's loop | any write |
 /// | `commitAfterPreCommitHook` | after the consistent index went into a commit | any write |
 /// | `commitBeforePreCommitHook` | before the consistent index goes into a commit | any write |
 /// | `compactAfterAcquiredBatchTxLock` | before each batch of a compaction is planned | a compaction |
@@ -31,14 +31,14 @@
 /// | `defragBeforeCopy` | before the first step of a vacuum, on the commit thread | a defragmentation |
 /// | `raftAfterApplySnap` | after the log in memory was replaced by a received snapshot | a snapshot for a member that lags |
 /// | `raftAfterSaveSnap` | after the record of a received snapshot was written to the log | a snapshot for a member that lags |
-/// | `raftAfterSave` | after a write to the log is durable, in the member's loop | any write |
+/// | `raftAfterSave` | after a write to the log is durable, in a round of consensus | any write |
 /// | `raftAfterWALRelease` | after the segments that a received snapshot covers were unlocked | a snapshot for a member that lags |
 /// | `raftBeforeAdvance` | after `Raft::ready` was called | any write |
 /// | `raftBeforeApplySnap` | after the record of a received snapshot is durable, before the database replaces the old one | a snapshot for a member that lags |
 /// | `raftBeforeFollowerSend` | before a follower's messages go to the transport | any write |
 /// | `raftBeforeLeaderSend` | before a leader's messages go to the transport, even if there are none; the log may be written at the same time | any write |
 /// | `raftBeforeSaveSnap` | before the `.snap` file of a received snapshot is written | a snapshot for a member that lags |
-/// | `raftBeforeSave` | before entries go to the log or messages to others, in the member's loop, as in etcd | any write |
+/// | `raftBeforeSave` | before entries go to the log or messages to others, in a round of consensus, as in etcd | any write |
 /// | `raftBeforeWALSaveSnaphot` | after the `.snap` file of the member's own snapshot was written, before its record | as many writes as there are between two snapshots |
 /// | `raftDropHeartbeat` | when messages from a stream are read; if a value is returned, they are dropped | a heartbeat from another member |
 /// | `snapDBDirSyncError` | at the same place as `snapDBRenameBeforeDirSync`; if a value is returned, the sync of the directory fails with it | a snapshot for a member that lags |

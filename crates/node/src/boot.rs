@@ -17,7 +17,7 @@ use crate::Error;
 use crate::conf_change::{conf_state_of, decode};
 use crate::ids::{RequestIds, cluster_id, member_id};
 use crate::log_stage::LogStage;
-use crate::member::{Config, Member};
+use crate::{CommitStage, Config, Consensus, Replica};
 use bytes::Bytes;
 use quorate_bolt::Db;
 use quorate_disk::Disk;
@@ -27,7 +27,7 @@ use quorate_raft::{
 };
 use quorate_store::ids::Identity;
 use quorate_store::membership::{Member as ClusterMember, go_json};
-use quorate_store::watch::{self, Hub};
+use quorate_store::watch;
 use quorate_store::{Store, open};
 use quorate_wal::{
     Options as WalOptions, Recovered, Wal, WalError, raftpb, snap, start_record, walpb,
@@ -124,13 +124,10 @@ pub struct Join {
 
 /// A started member and its stages.
 pub struct Booted<T> {
-    /// The machine.
-    pub member: Member<T>,
-    /// The log stage.
+    pub consensus: Consensus<T>,
+    pub replica: Replica<T>,
     pub log: LogStage,
-    /// The database, for the commit stage.
-    pub db: Db,
-    /// What was found.
+    pub commit: CommitStage,
     pub found: Found,
 }
 
@@ -164,8 +161,6 @@ struct Parts {
     db: Db,
     wal: Wal,
     raft: Raft<MemoryStorage>,
-    /// Index of the snapshot record that the log was opened at.
-    snapshot_index: u64,
     config: Config,
     found: Found,
 }
@@ -199,13 +194,11 @@ pub fn boot<T>(disk: Arc<dyn Disk>, boot: Boot) -> Result<Booted<T>, Error> {
         db,
         wal,
         raft,
-        snapshot_index,
         config,
         mut found,
     } = parts;
     found.consistent_index = store.applied().index;
     found.revision = store.revision();
-    let hub = Hub::new(boot.watch, store.revision());
     let own_ids = RequestIds::new(config.member_id, boot.start_ms << 1);
     let log = LogStage::new(
         wal,
@@ -215,12 +208,12 @@ pub fn boot<T>(disk: Arc<dyn Disk>, boot: Boot) -> Result<Booted<T>, Error> {
         boot.max_wals,
         boot.max_snapshots,
     );
-    let mut member = Member::new(config, raft, store, hub, snapshot_index, own_ids);
-    member.campaign_if_alone();
+    let replica = Replica::new(config.clone(), store, boot.watch, raft.storage(), own_ids);
     Ok(Booted {
-        member,
+        consensus: Consensus::new(config, raft, replica.view()),
+        replica,
         log,
-        db,
+        commit: CommitStage::new(db, found.consistent_index),
         found,
     })
 }
@@ -322,7 +315,6 @@ fn restart(disk: &Arc<dyn Disk>, boot: &Boot, store: Store, db: Db) -> Result<Pa
         db,
         wal,
         raft,
-        snapshot_index: at.index,
         config,
         found,
     })
@@ -362,7 +354,6 @@ fn start_first(disk: &Arc<dyn Disk>, boot: &Boot, store: Store, db: Db) -> Resul
         db,
         wal,
         raft,
-        snapshot_index: 0,
         config,
         found: Found::default(),
     })
@@ -409,6 +400,8 @@ fn initial_members(boot: &Boot) -> Result<Vec<ClusterMember>, Error> {
 /// Bytes of appends that are on their way to one follower, however slow it is. They stay in memory,
 /// compacted or not, until it has acknowledged them.
 const INFLIGHT_BYTES_MAX: u64 = 32 << 20;
+/// Bytes of entries that the replica has at a time, unless a single one is larger. It applies them in one round.
+const APPLY_BYTES: u64 = 256 * 1024;
 
 fn raft_config(boot: &Boot, config: &Config, applied: u64) -> RaftConfig {
     RaftConfig {
@@ -419,7 +412,7 @@ fn raft_config(boot: &Boot, config: &Config, applied: u64) -> RaftConfig {
         max_size_per_message: 512 * 1024,
         max_inflight_messages: 512,
         max_inflight_bytes: INFLIGHT_BYTES_MAX,
-        max_committed_size: crate::member::APPLY_BYTES,
+        max_committed_size: APPLY_BYTES,
         // Those of this member, and as much from others.
         max_uncommitted_size: 2 * config.max_proposal_bytes as u64,
         check_quorum: true,

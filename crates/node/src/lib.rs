@@ -1,17 +1,24 @@
-//! One member: raft, the log, the store and its watchers as one deterministic machine.
+//! One member, as two deterministic machines with only data between them.
 //!
-//! [`boot`](boot::boot) starts it from a data directory; [`Member`] is the machine, [`LogStage`]
-//! and [`CommitStage`] the two stages that block and so have threads of their own in the server.
-//! Knows no socket, no runtime, no TLS, no real time.
+//! [`Consensus`] keeps raft and the log; the [`Replica`] applies committed entries and answers clients.
+//! [`boot`](boot::boot) starts both from a data directory, and a [`Host`] runs the rounds of each.
+//! [`LogStage`], [`CommitStage`] and [`WorkerJob`] block, and so have threads of their own in the server.
+//! This crate knows no socket, no runtime, no TLS and no real time.
 
 pub mod boot;
 mod commit_stage;
 mod conf_change;
+mod config;
+pub mod consensus;
 mod error;
+pub mod exchange;
 pub mod ids;
 mod log_stage;
-mod member;
+mod machine;
+mod note;
 mod received;
+pub mod replica;
+mod worker;
 
 pub use quorate_api as api;
 pub use quorate_bolt as bolt;
@@ -22,12 +29,16 @@ pub use quorate_raft::Level;
 pub use quorate_store as store;
 pub use quorate_wal as wal;
 
-pub use commit_stage::{CommitStage, Vacuumed};
+pub use commit_stage::{BackendResult, CommitJob, CommitStage};
+pub use config::{CLUSTER_VERSION, Config, ETCD_VERSION};
+pub use consensus::{Consensus, MemberChange, PeerChange, SnapshotFate};
 pub use error::Error;
-pub use log_stage::{Appended, LogDone, LogJob, LogStage};
-pub use member::{
-    AppliedEntries, CLUSTER_VERSION, CompactionStep, Config, ETCD_VERSION, Effects, HeldAnswers,
-    Member, MemberChange, Note, PeerChange, Proposal, ProposalKind, Replication, Reply, Revocation,
-    RevocationWaiter, SnapshotFate, SnapshotToSend, Status,
-};
+pub use exchange::ConsensusStatus;
+pub use log_stage::{LogDone, LogJob, LogStage};
+pub use machine::{Host, INPUT_TIME, Machine};
+pub use note::Note;
 pub use received::Received;
+pub use replica::{
+    Proposal, ProposalKind, Replica, ReplicaStatus, Reply, Revocation, SnapshotToSend,
+};
+pub use worker::WorkerJob;

@@ -12,7 +12,7 @@
 use crate::Error;
 use quorate_disk::Disk;
 use quorate_failpoints::fail_point;
-use quorate_raft::{AppendJob, Message, MessageKind, Snapshot, SnapshotMetadata};
+use quorate_raft::{AppendJob, MessageKind, Snapshot, SnapshotMetadata};
 use quorate_wal::{NextSegment, PreparedSegment, Wal, WalError, snap, walpb};
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -33,13 +33,10 @@ pub enum LogJob {
 /// What was done.
 #[derive(Debug)]
 pub enum LogDone {
-    /// An append, durable where it had to be.
-    Append(Box<Appended>),
+    /// An append, durable where it had to be. Its entries go to the storage that raft reads.
+    Append(Box<AppendJob>),
     /// A snapshot is recorded.
-    Snapshot {
-        /// Its index.
-        index: u64,
-    },
+    Snapshot { index: u64 },
     /// There was no space for a snapshot. Appends may have some, since theirs is reserved.
     NoSnapshot,
     /// Files that were removed.
@@ -48,21 +45,6 @@ pub enum LogDone {
     NotPurged(String),
     /// There is no space; what waits is tried again with the next step.
     Full(String),
-}
-
-/// An append that was done.
-#[derive(Debug)]
-pub struct Appended {
-    /// The job, entries and all: they go to the storage that raft reads.
-    pub job: AppendJob,
-}
-
-impl Appended {
-    /// Takes the responses out of the job. Returns first those to other members, then those to this
-    /// member (`own_id`).
-    pub fn take_responses(&mut self, own_id: u64) -> (Vec<Message>, Vec<Message>) {
-        self.job.take_responses(own_id)
-    }
 }
 
 /// The log and its snapshot files.
@@ -195,7 +177,7 @@ impl LogStage {
         });
         let mut written: Vec<AppendJob> = written.collect();
         drop_covered_acknowledgements(&mut written);
-        let written = written.into_iter().map(|job| Box::new(Appended { job }));
+        let written = written.into_iter().map(Box::new);
         done.extend(written.map(LogDone::Append));
         let space = full.is_none();
         done.extend(full.map(LogDone::Full));
@@ -246,7 +228,7 @@ impl LogStage {
         let Some(LogJob::Append(job)) = self.waiting.pop_front() else {
             unreachable!("it was at the head");
         };
-        done.push(LogDone::Append(Box::new(Appended { job })));
+        done.push(LogDone::Append(Box::new(job)));
         Ok(true)
     }
 

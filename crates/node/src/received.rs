@@ -27,7 +27,7 @@ impl Received {
         directories: &Directories,
         index: u64,
         config: quorate_store::Config,
-    ) -> Result<Received, Error> {
+    ) -> Result<Box<Received>, Error> {
         let path = snap::database_path(&directories.snap(), index);
         let (store, db) = open(disk.clone(), &path, config)?;
         let found = store.applied().index;
@@ -39,7 +39,7 @@ impl Received {
                 ),
             });
         }
-        Ok(Received { index, store, db })
+        Ok(Box::new(Received { index, store, db }))
     }
 
     /// The index it is at.

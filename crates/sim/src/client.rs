@@ -12,7 +12,7 @@ use crate::random::Random;
 use crate::strange::Strange;
 use crate::{noise, wire};
 use quorate_node::store::range::{Inline, range, short_range};
-use quorate_node::{Proposal, ProposalKind};
+use quorate_node::{Proposal, ProposalKind, replica};
 use std::collections::BTreeMap;
 
 /// Time after which a client gives up, in microseconds.
@@ -263,12 +263,15 @@ impl Cluster {
                     token: Some(token),
                     kind,
                 };
-                self.take_input(slot, Input::Propose(proposal));
+                self.take_input(
+                    slot,
+                    Input::Replica(replica::Input::Propose(vec![proposal])),
+                );
             }
             Asked::Read {
                 linearizable: true, ..
             } if !self.machines[slot].running().reads_are_local => {
-                self.take_input(slot, Input::Read(token));
+                self.take_input(slot, Input::read(token));
             }
             Asked::Read { .. } => {
                 let outcome = self.read(slot, operation);

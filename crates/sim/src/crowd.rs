@@ -80,10 +80,10 @@ impl Cluster {
     /// The loop takes the watchers in.
     pub(crate) fn take_crowd(&mut self, crowd: &Crowd) {
         let outbox = self.scenario.outbox;
-        let member = &mut self.machines[crowd.slot].running().member;
+        let member = &mut self.machines[crowd.slot].running().replica;
         let now_ms = member.now_ms();
-        let (hub, view) = member.hub_and_view();
-        let view = view.clone();
+        let view = member.view().clone();
+        let hub = member.hub();
         for stream in crowd.streams.clone() {
             hub.open(stream, Box::new(Stream::with_room_for(outbox)), now_ms);
             for (key, from) in &crowd.wanted {
@@ -106,7 +106,7 @@ impl Cluster {
             let Some(process) = &mut self.machines[slot].process else {
                 return true;
             };
-            process.member.hub().counts().streams == open
+            process.replica.hub().counts().streams == open
         })
     }
 }

@@ -120,8 +120,8 @@ impl Cluster {
     /// A process receives a keep-alive. If it takes itself for the leader, it first confirms that.
     pub(crate) fn serve_keep_alive(&mut self, slot: Slot, token: Token) {
         let process = self.machines[slot].running();
-        if process.member.lessor().is_primary() {
-            self.take_input(slot, Input::Read(token));
+        if process.replica.lessor().is_primary() {
+            self.take_input(slot, Input::read(token));
         }
     }
 
@@ -140,7 +140,7 @@ impl Cluster {
             return;
         }
         let now_us = self.now_us();
-        let member = &mut self.machines[slot].running().member;
+        let member = &mut self.machines[slot].running().replica;
         let now_ms = member.now_ms();
         let renewal = member.lessor().renew(lease, now_ms);
         self.trace.event(
@@ -150,7 +150,7 @@ impl Cluster {
         if let Renewal::Renewed { ttl_s, .. } = renewal {
             self.counts.renewed += 1;
             let mut readings = self.readings();
-            // The time to live counts from the time that the member's loop has read. If its clock has jumped
+            // The time to live counts from the time that the replica's loop has read. If its clock has jumped
             // ahead since, as after a sleep, the client waited as long for this answer.
             readings[slot].micros = readings[slot].micros.min(now_ms * 1000);
             self.leases.renewed(lease, ttl_s, readings, now_us);

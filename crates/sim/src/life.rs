@@ -5,6 +5,7 @@ use crate::machine::{End, Work};
 use crate::network::Slot;
 use crate::oracle::Violation;
 use crate::oracle::log_matching::MemberLog;
+use crate::rounds::Part;
 use quorate_node::Error;
 use quorate_node::disk::faulty::Stop;
 use std::sync::Arc;
@@ -73,12 +74,11 @@ impl Cluster {
         self.trace.event(now_us, format_args!("{slot} is gone"));
         // Databases on their way in: their senders see the connection break.
         let mut broken = Vec::new();
-        let mut drop_work = |work: &Work| broken.extend(work.sender());
         let machine = &mut self.machines[slot];
         if let Some(process) = machine.process.take() {
-            let inputs = process.inputs.into_iter().map(Work::Input);
-            inputs.for_each(|work| drop_work(&work));
+            broken.extend(process.threads[Part::Consensus as usize].senders());
         }
+        let mut drop_work = |work: &Work| broken.extend(work.sender());
         machine.deferred.drain(..).for_each(|work| drop_work(&work));
         machine.paused = false;
         machine.ends_in_call = None;
@@ -149,11 +149,8 @@ impl Cluster {
             let made = log_on(slot, &*self.machines[slot].disk)?;
             self.durable[slot].is_made(&made.unwrap_or_default());
         }
-        self.later(slot, 0, Work::Loop);
-        self.machines[slot].running().loop_scheduled = true;
-        let tick_us = crate::scenario::TICK_MS * 1000;
-        let delay_us = self.random.below(tick_us);
-        self.later(slot, delay_us, Work::Tick);
+        self.wake(slot, Part::Consensus);
+        self.wake(slot, Part::Replica);
         Ok(())
     }
 }

@@ -85,7 +85,7 @@ impl Cluster {
             self.end_removed();
             let behind = |slot: &Slot| {
                 let process = self.machines[*slot].process.as_ref();
-                process.is_none_or(|process| process.member.status().applied < goal)
+                process.is_none_or(|process| process.replica.status().applied < goal)
             };
             let members = self.members();
             let behind: Vec<Slot> = members.iter().copied().filter(behind).collect();
@@ -173,7 +173,7 @@ impl Cluster {
     fn renew_through(&mut self, members: &[Slot], lease: i64) {
         let at = *self.random.pick(members);
         let leader = self.machines[at].process.as_ref();
-        let leader = leader.map_or(0, |process| process.member.status().leader);
+        let leader = leader.map_or(0, |process| process.consensus.status().leader);
         if let Some(leader) = self.slot_of(leader)
             && self.machines[leader].process.is_some()
         {

@@ -1,9 +1,8 @@
 //! A member, its stages, its disk and its clock: what runs on one machine.
 //!
-//! As in the server, the loop owns the member; the log stage, the commit stage and the workers run
-//! beside it, one job at a time, and tell the loop what they have done. Here each of them is a step
-//! that the schedule decides the time of, so whatever order threads could take is one that a seed can
-//! take.
+//! As in the server, consensus, the replica, the log stage, the commit stage and the workers run beside
+//! each other. Here each round and each job is a step that the schedule decides the time of, so whatever
+//! order threads could take is one that a seed can take.
 //!
 //! Connections have threads of their own: they read from the view that the loop has handed out last
 //! ([`Process::view`]), which may be older than the member's.
@@ -17,20 +16,17 @@ use crate::history::OpId;
 use crate::network::Slot;
 use crate::oracle::lease::Reading;
 use crate::random::Random;
+use crate::rounds::{Part, Thread};
 use crate::scenario::{REQUEST_TIMEOUT_MS, Scenario, TICK_MS};
-use quorate_node::bolt::Db;
 use quorate_node::boot::{Boot, Booted, Directories, Join, boot};
 use quorate_node::disk::faulty::FaultyDisk;
 use quorate_node::ids::{cluster_id, member_id};
-use quorate_node::raft::Message;
-use quorate_node::store::commit::{Committed, Frozen};
-use quorate_node::store::compaction::{Batch, Planner};
-use quorate_node::store::watch::catch_up::{self, Found, Step};
-use quorate_node::store::watch::{self};
+use quorate_node::raft::{ConfChangeV2, Message};
+use quorate_node::store::watch::{self, catch_up};
 use quorate_node::store::{View, lease};
 use quorate_node::{
-    CommitStage, CompactionStep, Config, Effects, Error, LogDone, LogJob, LogStage, Member,
-    MemberChange, Proposal, Received, SnapshotToSend, Vacuumed,
+    CommitJob, CommitStage, Config, Consensus, Error, LogDone, LogJob, LogStage, MemberChange,
+    Received, Replica, SnapshotToSend, WorkerJob, consensus, replica,
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -68,45 +64,38 @@ pub enum WatchCall {
     Room(u64),
 }
 
-/// What reaches the loop.
+/// An input or a call for one of the two machines.
 pub enum Input {
-    /// A peer's message.
-    Message(Message),
-    /// A client's request.
-    Propose(Proposal<Token>),
-    /// A linearizable read.
-    Read(Token),
-    /// The log stage is done.
-    LogDone(Vec<LogDone>),
-    /// The commit stage is done.
-    CommitDone(Committed),
-    /// The commit stage made a step of the vacuum.
-    Vacuumed(Vacuumed),
-    /// The commit stage uses the database that was received.
-    DatabaseReplaced,
+    Consensus(consensus::Input),
+    Replica(replica::Input<Token>),
     /// A snapshot from a peer, whose database was received and checked, and the sender's process.
-    Snapshot(Box<(Message, Received)>, (Slot, u64)),
-    /// How sending a snapshot to a member ended.
-    SnapshotSent(u64, bool),
-    /// A message to a member could not be delivered.
-    Unreachable(u64),
-    /// An operator wants the file tidied.
-    Defragment,
+    Snapshot(Box<(Message, Box<Received>)>, (Slot, u64)),
     /// An operator wants the membership changed.
     Change(Box<MemberChange>),
     /// An operator wants another member to lead.
     Transfer(u64),
-    /// An operator wants the member to stop.
-    Stop,
-    /// A worker found what watchers missed.
-    Found(Found),
-    /// A worker planned a batch of a compaction.
-    Planned(Box<(Planner, Batch)>),
-    /// A watcher's call.
+    /// An operator is about to stop the member.
+    TransferBeforeStop,
     Watch(WatchCall),
 }
 
 impl Input {
+    pub fn message(message: Message) -> Input {
+        Input::Consensus(consensus::Input::Messages(vec![message]))
+    }
+
+    pub fn read(token: Token) -> Input {
+        Input::Replica(replica::Input::Read(vec![token]))
+    }
+
+    /// The machine that it is for.
+    pub fn part(&self) -> Part {
+        match self {
+            Input::Replica(_) | Input::Change(_) | Input::Watch(_) => Part::Replica,
+            _ => Part::Consensus,
+        }
+    }
+
     /// As [`Work::sender`].
     pub fn sender(&self) -> Option<((Slot, u64), u64)> {
         match self {
@@ -118,24 +107,21 @@ impl Input {
 
 /// A step on a machine.
 pub enum Work {
-    /// The loop takes what is there and steps the member.
-    Loop,
-    /// The loop hands out what came of its last step.
-    HandOut(Box<Effects<Token>>),
-    /// The member's clock has gone on by a tick.
-    Tick,
+    Round(Part),
+    /// The rest of a round's outputs take effect.
+    HandOut(Part),
+    /// A round may be due.
+    Timer(Part),
     /// The log stage does what waits.
     Log,
     /// The log stage is done, unless its disk hangs.
     LogReturns(Vec<LogDone>),
     /// The commit stage commits, or tidies.
     Commit,
-    /// Something reaches the loop.
+    /// The commit stage is done with a job.
+    CommitReturns(Option<replica::Input<Token>>),
     Input(Input),
-    /// A worker catches watchers up.
-    CatchUp(Step),
-    /// A worker plans a compaction.
-    Compact(Box<CompactionStep>),
+    Worker(Box<WorkerJob>),
     /// A database is read out to be sent to another member.
     SendSnapshot(Box<SnapshotToSend>),
     /// A database arrives with its message, from this member's process of this number.
@@ -164,33 +150,16 @@ impl Work {
     /// For the trace.
     pub fn name(&self) -> &'static str {
         match self {
-            Work::Loop => "loop",
+            Work::Round(Part::Consensus) => "consensus",
+            Work::Round(Part::Replica) => "replica",
             Work::HandOut(_) => "hand out",
-            Work::Tick => "tick",
+            Work::Timer(_) => "timer",
             Work::Log => "log",
             Work::LogReturns(_) => "log returns",
             Work::Commit => "commit",
-            Work::Input(input) => match input {
-                Input::Message(_) => "message",
-                Input::Propose(_) => "propose",
-                Input::Read(_) => "read",
-                Input::LogDone(_) => "log done",
-                Input::CommitDone(_) => "commit done",
-                Input::Vacuumed(_) => "vacuumed",
-                Input::DatabaseReplaced => "database replaced",
-                Input::Snapshot(..) => "snapshot",
-                Input::SnapshotSent(..) => "snapshot sent",
-                Input::Unreachable(_) => "unreachable",
-                Input::Defragment => "defragment",
-                Input::Change(_) => "change members",
-                Input::Transfer(_) => "transfer leadership",
-                Input::Stop => "stop",
-                Input::Found(_) => "watchers caught up",
-                Input::Planned(_) => "compaction planned",
-                Input::Watch(_) => "watch",
-            },
-            Work::CatchUp(_) => "catch up",
-            Work::Compact(_) => "plan compaction",
+            Work::CommitReturns(_) => "commit returns",
+            Work::Input(_) => "input",
+            Work::Worker(_) => "worker",
             Work::SendSnapshot(_) => "send snapshot",
             Work::Receive { .. } => "receive snapshot",
             Work::OpenReceived { .. } => "open received database",
@@ -212,20 +181,12 @@ impl Work {
     }
 }
 
-/// Something for the commit stage to do.
-pub enum CommitJob {
-    /// Commit what was applied.
-    Commit(Frozen),
-    /// Make a step of the vacuum.
-    Vacuum,
-    /// Use another database from now on, whose consistent index is this.
-    Replace(Db, u64),
-}
-
 /// A running process.
 pub struct Process {
-    /// The machine of states.
-    pub member: Member<Token>,
+    pub consensus: Consensus<Token>,
+    pub replica: Replica<Token>,
+    /// By [`Part`].
+    pub threads: [Thread; 2],
     /// The view that connections read from.
     pub view: Arc<View>,
     /// Whether connections may answer linearizable reads from it.
@@ -234,16 +195,10 @@ pub struct Process {
     pub log: LogStage,
     /// The commit stage.
     pub commit: CommitStage,
-    /// What waits for the loop.
-    pub inputs: Vec<Input>,
-    /// Whether a tick is due.
-    pub tick_due: bool,
-    /// Whether the loop is about to run.
-    pub loop_scheduled: bool,
-    /// Its last steps that nothing had asked for and that did nothing.
-    pub idle_steps: u32,
-    /// Whether the last step has sent a vote.
-    pub has_voted: bool,
+    /// The chance, of a thousand, that the power goes after this round: it has voted, or adopted a database.
+    pub risk: u64,
+    /// A verdict that is held back, for a planted bug.
+    pub late_verdict: Option<ConfChangeV2>,
     /// Jobs on their way to the log stage.
     pub log_jobs: Vec<LogJob>,
     /// Whether the log stage is at work.
@@ -301,6 +256,8 @@ pub struct Machine {
     pub heartbeats: BTreeMap<u64, Message>,
     /// Until when its log's disk hangs, in the simulation's time.
     pub log_hangs_until_us: u64,
+    /// Until when its replica is in one round, as with an entry that takes long.
+    pub applies_until_us: u64,
     /// Whether its disk is full.
     pub full: bool,
     /// Whether its disk will fail to sync, or has.
@@ -355,6 +312,7 @@ impl Machine {
             disk_factor: 1,
             heartbeats: BTreeMap::new(),
             log_hangs_until_us: 0,
+            applies_until_us: 0,
             full: false,
             sync_fails: false,
             ends_in_call: None,
@@ -401,22 +359,22 @@ impl Machine {
         });
         let boot_with = settings(self.slot, scenario, initial, join, start_ms, seed);
         let Booted {
-            member,
+            consensus,
+            replica,
             log,
-            db,
+            commit,
             found,
         } = boot(self.disk.clone(), boot_with)?;
         self.process = Some(Process {
-            view: member.view().clone(),
+            view: replica.view().clone(),
             reads_are_local: false,
-            commit: CommitStage::new(db, member.view().applied_index),
-            member,
+            consensus,
+            replica,
             log,
-            inputs: Vec::new(),
-            tick_due: false,
-            loop_scheduled: false,
-            idle_steps: 0,
-            has_voted: false,
+            commit,
+            threads: Default::default(),
+            risk: 0,
+            late_verdict: None,
             log_jobs: Vec::new(),
             log_busy: false,
             commit_jobs: VecDeque::new(),
@@ -468,6 +426,7 @@ fn settings(
             advance_first_election: scenario.pre_vote,
             snapshot_count: scenario.snapshot_count,
             snapshot_catch_up: scenario.snapshot_catch_up,
+            snapshot_catch_up_bytes: 16 << 10,
             max_apply_gap: 5000,
             max_apply_gap_of_revocations: 5000,
             max_proposals: 1000,

@@ -20,7 +20,8 @@ usage: quorate-sim [OPTIONS]
   --named            the seeds of seeds.txt
   --sabotage NAME    with a planted bug: lost-vote, unconfirmed-read, stale-index, repeated-proposal,
                      mismatch-is-removal, early-answer, late-view,
-                     stubborn-leader, forgotten-round, rewritten-entry, lost-close
+                     stubborn-leader, forgotten-round, rewritten-entry, lost-close, early-reply,
+                     late-verdict, ahead-of-log, lost-wake-up, early-read
   --planted          see that each planted bug is found within 300 seeds
   --twice            run each seed twice, and want the same to happen
   --trace            print everything that happens

@@ -33,7 +33,7 @@ impl Cluster {
     /// The newest view of a running member.
     pub(crate) fn newest_view(&self) -> Option<Arc<View>> {
         let running = self.machines.iter().filter_map(|m| m.process.as_ref());
-        let views = running.map(|process| process.member.view());
+        let views = running.map(|process| process.replica.view());
         views.max_by_key(|view| view.applied_index).cloned()
     }
 
@@ -143,7 +143,7 @@ impl Cluster {
         let Some(process) = &self.machines[at].process else {
             return;
         };
-        let members = process.member.view().membership.clone();
+        let members = process.replica.view().membership.clone();
         let ids: Vec<(u64, bool)> = members.iter().map(|m| (m.id, m.is_learner)).collect();
         if ids.is_empty() {
             return; // it knows of nobody yet

@@ -8,7 +8,7 @@ use crate::sabotage::{self, Sabotage};
 use quorate_node::disk::{Disk, Mode};
 use quorate_node::raft::{Message, MessageKind};
 use quorate_node::wal::snap;
-use quorate_node::{Error, Note, Received, SnapshotToSend};
+use quorate_node::{Error, Machine as _, Note, Received, SnapshotToSend, consensus};
 use std::io;
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ impl Cluster {
         if self.sabotage == Some(Sabotage::UnconfirmedRead)
             && let Some(answer) = sabotage::confirmation(&message)
         {
-            self.take_input(from, Input::Message(answer));
+            self.take_input(from, Input::message(answer));
         }
         if self.sabotage == Some(Sabotage::StubbornLeader) && self.clings(from, &message) {
             return;
@@ -38,7 +38,7 @@ impl Cluster {
         };
         if fate.breaks || fate.delays_us.is_empty() && self.random.chance(NOTICED) {
             let delay_us = self.random.around(2_000);
-            let input = Input::Unreachable(message.to);
+            let input = Input::Consensus(consensus::Input::Unreachable(message.to));
             self.later(from, delay_us, Work::Input(input));
         }
         for delay_us in fate.delays_us {
@@ -104,7 +104,7 @@ impl Cluster {
                 message.reject
             ),
         );
-        self.later(to, 0, Work::Input(Input::Message(message)));
+        self.later(to, 0, Work::Input(Input::message(message)));
         Ok(())
     }
 
@@ -138,14 +138,14 @@ impl Cluster {
 
     /// Reads a database out and lets it go.
     pub(crate) fn send_snapshot(&mut self, from: Slot, snapshot: SnapshotToSend) {
-        let SnapshotToSend { message, view } = snapshot;
+        let SnapshotToSend { message, file } = snapshot;
         let mut database = Vec::new();
-        let read = view.file.write_to(&mut |piece| {
+        let read = file.write_to(&mut |piece| {
             database.extend_from_slice(piece);
             Ok(())
         });
         read.expect("a sound file can be read");
-        drop(view);
+        drop(file);
         let life = self.machines[from].life;
         let to = self.reached_at(message.to);
         let lost = self.random.chance(self.network.weather.loss);
@@ -202,12 +202,15 @@ impl Cluster {
     fn takes_in_from(&self, slot: Slot, sender: (Slot, u64)) -> bool {
         let is_of_sender = |of: Option<((Slot, u64), u64)>| of.is_some_and(|(of, _)| of == sender);
         let machine = &self.machines[slot];
-        let inputs = machine.process.iter().flat_map(|process| &process.inputs);
+        let threads = machine.process.iter().flat_map(|process| &process.threads);
         let coming = self.schedule.events().filter_map(|event| match event {
             Event::Work { slot: at, work, .. } if *at == slot => Some(work),
             _ => None,
         });
-        inputs.map(Input::sender).any(is_of_sender)
+        threads
+            .flat_map(|thread| thread.senders())
+            .map(Some)
+            .any(is_of_sender)
             || machine
                 .deferred
                 .iter()
@@ -274,7 +277,7 @@ impl Cluster {
         let index = index_of(&message);
         let path = snap::database_path(&directories().snap(), index);
         // The log stage tidies up behind the member, which may have caught up from the log.
-        let is_old = self.machines[slot].running().member.status().committed >= index;
+        let is_old = self.machines[slot].running().consensus.status().committed >= index;
         if is_old && !disk.exists(&path).map_err(failing("look for", &path))? {
             self.snapshot_taken(from, message.to);
             return Ok(());
@@ -295,7 +298,7 @@ impl Cluster {
     /// The sender hears what became of a database.
     pub(crate) fn snapshot_sent(&mut self, from: (Slot, u64), to: u64, sent: bool) {
         let delay_us = self.random.around(1_000);
-        let work = Work::Input(Input::SnapshotSent(to, sent));
+        let work = Work::Input(Input::Consensus(consensus::Input::SnapshotSent(to, sent)));
         let (slot, life) = from;
         self.schedule
             .after(delay_us, Event::Work { slot, life, work });
@@ -309,8 +312,9 @@ impl Cluster {
                 && self.network.connects(other, slot);
             let id = self.machines[other].id;
             if other != slot {
-                let member = &mut self.machines[slot].running().member;
-                member.peer_active(id, connected);
+                let consensus = &mut self.machines[slot].running().consensus;
+                let taken = consensus.take(consensus::Input::PeerActive(id, connected));
+                taken.expect("it ends no member");
             }
         }
     }

@@ -2,12 +2,17 @@
 //!
 //! They live on the simulator's side of a member's interface: no production code knows of them.
 
+use crate::cluster::Cluster;
+use crate::network::Slot;
+use crate::rounds::Output;
 use crate::scenario::{MemberFault, Scenario, Trouble};
-use quorate_node::LogJob;
 use quorate_node::api::entry;
-use quorate_node::raft::{EntryKind, Message, MessageKind};
+use quorate_node::exchange::{ToConsensus, ToReplica};
+use quorate_node::raft::{ApplyJob, EntryKind, Message, MessageKind};
 use quorate_node::store::buckets::BucketId;
 use quorate_node::store::commit::Frozen;
+use quorate_node::{CommitJob, LogJob, consensus, replica};
+use std::collections::VecDeque;
 
 /// Time after which [`Sabotage::ForgottenRound`] forgets, in microseconds.
 pub const FORGETS_US: u64 = 500_000;
@@ -37,11 +42,21 @@ pub enum Sabotage {
     RewrittenEntry,
     /// A member does not hear that the stream of a watcher was closed.
     LostClose,
+    /// Clients get their replies before readers see the view.
+    EarlyReply,
+    /// Raft learns that a configuration change is applied, and gets the verdict with the next entries.
+    LateVerdict,
+    /// The replica gets committed entries that the member's own log has not written yet.
+    AheadOfLog,
+    /// An input that comes during a round begins no further round.
+    LostWakeUp,
+    /// A read is answered without waiting for its index to be applied.
+    EarlyRead,
 }
 
 impl Sabotage {
     /// All of them.
-    pub const ALL: [Sabotage; 11] = [
+    pub const ALL: [Sabotage; 16] = [
         Sabotage::LostVote,
         Sabotage::UnconfirmedRead,
         Sabotage::StaleIndex,
@@ -53,6 +68,11 @@ impl Sabotage {
         Sabotage::ForgottenRound,
         Sabotage::RewrittenEntry,
         Sabotage::LostClose,
+        Sabotage::EarlyReply,
+        Sabotage::LateVerdict,
+        Sabotage::AheadOfLog,
+        Sabotage::LostWakeUp,
+        Sabotage::EarlyRead,
     ];
 
     /// Its name on the command line.
@@ -69,6 +89,11 @@ impl Sabotage {
             Sabotage::ForgottenRound => "forgotten-round",
             Sabotage::RewrittenEntry => "rewritten-entry",
             Sabotage::LostClose => "lost-close",
+            Sabotage::EarlyReply => "early-reply",
+            Sabotage::LateVerdict => "late-verdict",
+            Sabotage::AheadOfLog => "ahead-of-log",
+            Sabotage::LostWakeUp => "lost-wake-up",
+            Sabotage::EarlyRead => "early-read",
         }
     }
 
@@ -86,7 +111,7 @@ impl Sabotage {
                 (scenario.snapshot_count, scenario.snapshot_catch_up) = (20, 2);
                 scenario.tempo.open_us = 500_000;
             }
-            Sabotage::LateView => {
+            Sabotage::LateView | Sabotage::EarlyReply => {
                 scenario.members = 1;
                 scenario.watchers = 4;
                 scenario.tempo.publish_us = 2_000;
@@ -101,6 +126,16 @@ impl Sabotage {
                 scenario.strange_clients = 2;
             }
             Sabotage::LostClose => scenario.crowds = true,
+            Sabotage::LateVerdict => scenario.troubles = vec![(Trouble::Members, 500_000)],
+            Sabotage::AheadOfLog => {
+                scenario.members = 3;
+                scenario.troubles = vec![(Trouble::HungLog, 3_000_000), (Trouble::Kill, 1_000_000)];
+            }
+            Sabotage::LostWakeUp => scenario.tempo.publish_us = 2_000,
+            Sabotage::EarlyRead => {
+                scenario.members = 3;
+                scenario.troubles = vec![(Trouble::SlowDisk, 1_000_000)];
+            }
             Sabotage::LostVote
             | Sabotage::UnconfirmedRead
             | Sabotage::StaleIndex
@@ -114,8 +149,102 @@ impl Sabotage {
     }
 }
 
+impl Cluster {
+    /// Changes the outputs of a round as the planted bug wants it.
+    pub(crate) fn plant_bug(&mut self, slot: Slot, outputs: &mut VecDeque<Output>) {
+        let Some(sabotage) = self.sabotage else {
+            return;
+        };
+        if sabotage == Sabotage::EarlyReply {
+            let is_reply =
+                |output: &Output| matches!(output, Output::Replica(replica::Output::Replies(_)));
+            outputs
+                .make_contiguous()
+                .sort_by_key(|output| !is_reply(output));
+        }
+        for output in outputs {
+            match output {
+                Output::Consensus(output) => self.sabotage_consensus(sabotage, slot, output),
+                Output::Replica(output) => self.sabotage_replica(sabotage, slot, output),
+                Output::SnapshotAnswer { .. } => {}
+            }
+        }
+    }
+
+    fn sabotage_consensus<T>(
+        &mut self,
+        sabotage: Sabotage,
+        slot: Slot,
+        output: &mut consensus::Output<T>,
+    ) {
+        use consensus::Output;
+        match (sabotage, output) {
+            (Sabotage::LostVote, Output::Log(jobs)) => jobs.iter_mut().for_each(lose_vote),
+            (Sabotage::RewrittenEntry, Output::Messages(all)) => {
+                all.iter_mut().for_each(rewrite_entries)
+            }
+            (Sabotage::EarlyRead, Output::ToReplica(batch)) => {
+                for news in batch {
+                    if let ToReplica::ReadIndex { index, .. } = news {
+                        *index = 0;
+                    }
+                }
+            }
+            (Sabotage::AheadOfLog, Output::ToReplica(batch)) => {
+                let process = self.machines[slot].running();
+                // Not while a snapshot is stored, which the entries would overtake.
+                if let Some((applied, _)) = process.consensus.configuration() {
+                    let indexes = applied + 1..=process.consensus.status().committed;
+                    let entries = indexes.map(|index| self.ledger.entry(index).clone());
+                    batch.push(ToReplica::Committed(ApplyJob {
+                        entries: entries
+                            .take_while(|entry| entry.kind == EntryKind::Normal)
+                            .collect(),
+                        ..Default::default()
+                    }));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn sabotage_replica<T>(
+        &mut self,
+        sabotage: Sabotage,
+        slot: Slot,
+        output: &mut replica::Output<T>,
+    ) {
+        let process = self.machines[slot].running();
+        match (sabotage, output) {
+            (Sabotage::StaleIndex, replica::Output::Commit(jobs)) => {
+                for job in jobs {
+                    match job {
+                        CommitJob::Commit(frozen) => {
+                            make_stale(frozen, process.committed_index);
+                            process.committed_index = frozen.index;
+                        }
+                        CommitJob::Replace { index, .. } => process.committed_index = *index,
+                        CommitJob::Vacuum => {}
+                    }
+                }
+            }
+            (Sabotage::LateVerdict, replica::Output::ToConsensus(batch)) => {
+                for report in batch {
+                    // The first entries add the members that raft knows from the start.
+                    if let ToConsensus::Applied { done, change } = report
+                        && done.index > self.scenario.members as u64
+                    {
+                        std::mem::swap(change, &mut process.late_verdict);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
 /// Takes the vote out of what the log keeps.
-pub fn lose_vote(job: &mut LogJob) {
+fn lose_vote(job: &mut LogJob) {
     if let LogJob::Append(append) = job
         && let Some(state) = &mut append.hard_state
     {
@@ -124,7 +253,7 @@ pub fn lose_vote(job: &mut LogJob) {
 }
 
 /// Writes the requests in a message's entries anew.
-pub fn rewrite_entries(message: &mut Message) {
+fn rewrite_entries(message: &mut Message) {
     for entry in &mut message.entries {
         if entry.kind == EntryKind::Normal
             && let Ok((header, request)) = entry::decode(&entry.data)
@@ -149,7 +278,7 @@ pub fn confirmation(message: &Message) -> Option<Message> {
 }
 
 /// Puts the consistent index of the last commit into this one. Before the first, 0.
-pub fn make_stale(frozen: &mut Frozen, before: u64) {
+fn make_stale(frozen: &mut Frozen, before: u64) {
     let bytes = before.to_be_bytes();
     frozen
         .edits

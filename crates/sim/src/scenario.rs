@@ -51,11 +51,13 @@ pub enum Trouble {
     Transfer,
     /// An operator stops a member and starts it again.
     Stop,
+    /// A round of the replica takes seconds, while consensus goes on.
+    LongApply,
 }
 
 impl Trouble {
     /// All of them.
-    pub const ALL: [Trouble; 21] = [
+    pub const ALL: [Trouble; 22] = [
         Trouble::Kill,
         Trouble::PowerCut,
         Trouble::CutInCall,
@@ -77,6 +79,7 @@ impl Trouble {
         Trouble::Replace,
         Trouble::Transfer,
         Trouble::Stop,
+        Trouble::LongApply,
     ];
 }
 
@@ -94,9 +97,9 @@ pub enum MemberFault {
 /// How long the parts of a member take, in microseconds on average.
 #[derive(Clone, Debug)]
 pub struct Tempo {
-    /// Until the loop takes what waits for it.
+    /// Until a round takes what waits for it.
     pub loop_us: u64,
-    /// Between a step of the loop and the moment when others see what came of it.
+    /// Between the two parts in which the outputs of a round take effect.
     pub publish_us: u64,
     /// An append.
     pub append_us: u64,

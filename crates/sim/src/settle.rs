@@ -111,15 +111,15 @@ impl Cluster {
                     let Some(process) = &self.machines[slot].process else {
                         return format!("{slot} is down");
                     };
-                    let status = process.member.status();
+                    let (status, replica) = (process.consensus.status(), process.replica.status());
                     format!(
                         "{slot} ({:x}) is in term {} under {:x}, has applied {} of {}, {} pending",
                         self.machines[slot].id,
                         status.term,
                         status.leader,
-                        status.applied,
+                        replica.applied,
                         status.committed,
-                        status.pending
+                        replica.pending
                     )
                 });
                 let standings: Vec<String> = standings.collect();
@@ -140,7 +140,7 @@ impl Cluster {
     pub(crate) fn members(&self) -> Vec<Slot> {
         let views = self.machines.iter().filter_map(|machine| {
             let process = machine.process.as_ref()?;
-            Some(process.member.view().clone())
+            Some(process.replica.view().clone())
         });
         let Some(newest) = views.max_by_key(|view| view.applied_index) else {
             return Vec::new();
@@ -180,13 +180,13 @@ impl Cluster {
             let Some(process) = &self.machines[*slot].process else {
                 return false;
             };
-            let status = process.member.status();
-            if status.leader == 0 || status.pending > 0 || status.applied != status.committed {
+            let (status, replica) = (process.consensus.status(), process.replica.status());
+            if status.leader == 0 || replica.pending > 0 || replica.applied != status.committed {
                 return false;
             }
-            statuses.push((status.term, status.leader, status.applied));
+            statuses.push((status.term, status.leader, replica.applied));
         }
-        let revision = self.machines[members[0]].running().member.view().revision;
+        let revision = self.machines[members[0]].running().replica.view().revision;
         let waits = |current: &Option<OpId>| current.is_some();
         statuses.windows(2).all(|pair| pair[0] == pair[1])
             && statuses[0].2 == self.ledger.last()
@@ -204,7 +204,7 @@ impl Cluster {
             if !self.machines[slot].is_awake() {
                 continue;
             }
-            let member = &mut self.machines[slot].running().member;
+            let member = &mut self.machines[slot].running().replica;
             let view = member.view().clone();
             if view.applied_index != member.status().applied {
                 continue;
@@ -243,7 +243,7 @@ impl Cluster {
         }
         for slot in self.members() {
             let process = self.machines[slot].running();
-            let view = process.member.view().clone();
+            let view = process.replica.view().clone();
             ensure!(
                 view.revision == model.revision() && view.compact_revision == model.compacted(),
                 agreement::NAME,
@@ -253,7 +253,7 @@ impl Cluster {
                 model.revision(),
                 model.compacted()
             );
-            let mut leases = process.member.lessor().ids();
+            let mut leases = process.replica.lessor().ids();
             leases.sort_unstable();
             ensure!(
                 leases == model.leases(),
@@ -282,7 +282,7 @@ impl Cluster {
     }
 
     fn held(&mut self, slot: usize, at: i64) -> Result<Vec<Kv>, Violation> {
-        let view = self.machines[slot].running().member.view().clone();
+        let view = self.machines[slot].running().replica.view().clone();
         let request = wire::range_of(&all_keys(), at);
         let (_, kvs) = range(&view, &request, None).map_err(|error| Violation {
             oracle: agreement::NAME,

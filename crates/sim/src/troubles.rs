@@ -1,9 +1,10 @@
 //! What goes wrong, and how it is well again.
 
 use crate::cluster::{Cluster, Event};
-use crate::machine::{End, Input, Work};
+use crate::machine::{End, Input, Token, Work};
 use crate::network::Slot;
 use crate::scenario::Trouble;
+use quorate_node::replica;
 
 /// The end of some trouble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -122,6 +123,9 @@ impl Cluster {
                 let for_us = self.random.around(3_000_000);
                 self.machines[slot].log_hangs_until_us = now_us + for_us;
             }
+            Trouble::LongApply => {
+                self.machines[slot].applies_until_us = now_us + self.random.around(1_000_000);
+            }
             Trouble::FullDisk => {
                 let room = self.random.below(20) * 4096;
                 self.machines[slot].fill_disk(room);
@@ -148,7 +152,11 @@ impl Cluster {
             }
             Trouble::Defragment => {
                 if runs {
-                    self.later(slot, 0, Work::Input(Input::Defragment));
+                    self.later(
+                        slot,
+                        0,
+                        Work::Input(Input::Replica(replica::Input::Defragment(Token::Operator))),
+                    );
                 }
             }
             Trouble::Members => {
@@ -167,7 +175,9 @@ impl Cluster {
             }
             Trouble::Stop => {
                 if runs {
-                    self.later(slot, 0, Work::Input(Input::Stop));
+                    self.later(slot, 0, Work::Input(Input::TransferBeforeStop));
+                    let commit = replica::Input::Commit(Token::Operator);
+                    self.later(slot, 0, Work::Input(Input::Replica(commit)));
                     let for_us = self.random.around(200_000);
                     self.relief_after(for_us, Relief::Stopped(slot));
                 }
@@ -260,6 +270,7 @@ impl Cluster {
             self.machines[slot].ends_in_call = None;
             self.machines[slot].sync_fails = false;
             self.machines[slot].log_hangs_until_us = 0;
+            self.machines[slot].applies_until_us = 0;
             // No sync comes to this number.
             self.machines[slot].disk.fail_sync(u64::MAX);
             for relief in [

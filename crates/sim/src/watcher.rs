@@ -10,12 +10,14 @@ use crate::model::Keys;
 use crate::network::Slot;
 use crate::oracle::watch::Watched;
 use crate::random::Random;
+use crate::rounds::{Part, Progress};
 use crate::sabotage::Sabotage;
 use crate::wire;
 use quorate_node::api::etcdserverpb::WatchCreateRequest;
 use quorate_node::store::Error;
 use quorate_node::store::watch::{Message, Outbox};
 use std::collections::VecDeque;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// Mean time between two looks of a watcher at its stream, in microseconds.
@@ -30,7 +32,9 @@ const READS: u64 = 200;
 /// Messages on their way to a watcher.
 #[derive(Clone, Default)]
 pub(crate) struct Stream {
-    queue: Arc<Mutex<VecDeque<Message>>>,
+    /// Each with the number of the replica's outputs that must take effect before it can be taken.
+    queue: Arc<Mutex<VecDeque<(u64, Message)>>>,
+    progress: Arc<Progress>,
     most: usize,
 }
 
@@ -38,8 +42,8 @@ impl Stream {
     /// An empty one.
     pub fn with_room_for(messages: usize) -> Stream {
         Stream {
-            queue: Arc::default(),
             most: messages,
+            ..Default::default()
         }
     }
 
@@ -50,7 +54,9 @@ impl Stream {
 
     fn take(&self) -> Option<Message> {
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
-        queue.pop_front()
+        let handed_out = self.progress.handed_out.load(Ordering::Relaxed);
+        let (_, message) = queue.pop_front_if(|(after, _)| *after <= handed_out)?;
+        Some(message)
     }
 }
 
@@ -62,7 +68,7 @@ impl Outbox for Stream {
 
     fn send(&self, message: Message) {
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
-        queue.push_back(message);
+        queue.push_back((self.progress.produced.load(Ordering::Relaxed), message));
     }
 
     fn fail(&self, error: &Error) {
@@ -216,8 +222,11 @@ impl Cluster {
         }
         let id = self.next_stream;
         self.next_stream += 1;
-        let stream = Stream::with_room_for(self.scenario.outbox);
+        let mut stream = Stream::with_room_for(self.scenario.outbox);
         let life = machine.life;
+        if self.sabotage != Some(Sabotage::LateView) {
+            stream.progress = self.thread(slot, Part::Replica).progress.clone();
+        }
         self.watchers[me].open = Some(Open {
             stream,
             id,
@@ -294,7 +303,7 @@ impl Cluster {
 
     /// The loop takes a watcher's call.
     pub(crate) fn serve_watch(&mut self, slot: Slot, call: WatchCall) {
-        let member = &mut self.machines[slot].running().member;
+        let member = &mut self.machines[slot].running().replica;
         match call {
             WatchCall::Open { watcher, stream } => {
                 let watcher = &self.watchers[watcher];
@@ -314,8 +323,8 @@ impl Cluster {
                     prev_kv: watcher.with_before,
                     ..Default::default()
                 };
-                let (hub, view) = member.hub_and_view();
-                let view = view.clone();
+                let view = member.view().clone();
+                let hub = member.hub();
                 hub.create(stream, &create, &view);
             }
             WatchCall::Crowd(crowd) => self.take_crowd(&crowd),

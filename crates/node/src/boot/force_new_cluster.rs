@@ -11,9 +11,9 @@
 //! - Terms never fall along the log.
 //! - All of it is durable before anything is applied.
 
+use crate::Config;
 use crate::Error;
 use crate::conf_change::{Verdict, judge};
-use crate::member::Config;
 use quorate_raft::{ConfChange, ConfChangeKind, Entry, EntryKind};
 use quorate_store::Store;
 use quorate_store::buckets::Edits;

@@ -1,6 +1,7 @@
 use super::*;
 use quorate_disk::Mode;
 use quorate_disk::faulty::{FaultyDisk, Stop};
+use quorate_raft::Message;
 use quorate_raft::{ConfState, Entry, EntryKind, HardState};
 use quorate_wal::{Options, snapshot_records};
 use std::path::Path;

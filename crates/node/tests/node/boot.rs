@@ -1,6 +1,7 @@
 //! What a start makes of what it finds on disk.
 
 use crate::machine::{Machine, faulty, settings};
+use crate::member::Member;
 use quorate_api::etcdserverpb::{InternalRaftRequest, PutRequest};
 use quorate_disk::Disk;
 use quorate_node::Error;
@@ -57,10 +58,9 @@ fn a_member_that_joins_and_dies_at_once_still_waits_for_the_leaders_entries() {
     drop(boot::<()>(disk.clone(), joins.clone()).unwrap());
     for join in [joins.join.clone(), None] {
         joins.join = join;
-        let mut booted = boot::<()>(disk.clone(), joins.clone()).unwrap();
-        let effects = booted.member.advance().unwrap();
+        let mut member = Member::<()>::boot(disk.clone(), joins.clone()).unwrap();
+        let effects = member.advance().unwrap();
         assert!(effects.log.is_empty(), "it has nothing to write");
-        assert_eq!(booted.member.status().committed, 0);
-        assert_eq!(booted.found.commit, 0);
+        assert_eq!(member.consensus.status().committed, 0);
     }
 }

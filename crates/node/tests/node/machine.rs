@@ -1,22 +1,23 @@
 //! A whole member in one thread over a faulty disk, and a model of what it must hold.
 
+use crate::member::Member;
 use prost::Message;
 use quorate_api::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use quorate_api::etcdserverpb::request_op::Request;
 use quorate_api::etcdserverpb::*;
 use quorate_disk::Disk;
 use quorate_disk::faulty::{FaultyDisk, Random};
-use quorate_node::boot::{Boot, Directories, boot};
+use quorate_node::boot::{Boot, Directories};
+use quorate_node::replica::Input;
 use quorate_node::store::index::KeyRange;
 use quorate_node::store::lease;
 use quorate_node::store::watch::{self, catch_up};
 use quorate_node::{
-    CommitStage, Config, Error, LogStage, Member, Proposal, ProposalKind, Reply, VacuumNext,
+    BackendResult, CommitJob, Config, Error, Machine as _, Proposal, ProposalKind, VacuumNext,
 };
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
 
 pub fn settings() -> Boot {
     Boot {
@@ -36,6 +37,7 @@ pub fn settings() -> Boot {
             advance_first_election: true,
             snapshot_count: 20,
             snapshot_catch_up: 5,
+            snapshot_catch_up_bytes: 1 << 30,
             max_apply_gap: 5000,
             max_apply_gap_of_revocations: 5000,
             max_proposals: 1000,
@@ -82,8 +84,6 @@ pub fn settings() -> Boot {
 /// A member and its stages, stepped in an order that a seed decides.
 pub struct Machine {
     pub member: Member<usize>,
-    log: LogStage,
-    commit: CommitStage,
     /// Replies by token.
     pub replies: BTreeMap<usize, Result<(), String>>,
     random: Random,
@@ -95,10 +95,8 @@ pub struct Machine {
     pub log_hangs: bool,
     /// Whether the database's disk hangs.
     pub commits_hang: bool,
-    /// The revision that readers see.
-    pub readable: Arc<AtomicI64>,
-    /// A commit that found no space, or is under way.
-    uncommitted: Option<quorate_node::store::commit::Frozen>,
+    /// Jobs that wait for the commit stage.
+    commit_jobs: Vec<CommitJob>,
 }
 
 impl Machine {
@@ -113,12 +111,8 @@ impl Machine {
         settings: Boot,
         vacuums: bool,
     ) -> Result<Machine, Error> {
-        let booted = boot(disk, settings)?;
-        let index = booted.member.view().applied_index;
         let mut machine = Machine {
-            member: booted.member,
-            log: booted.log,
-            commit: CommitStage::new(booted.db, index),
+            member: Member::boot(disk, settings)?,
             replies: BTreeMap::new(),
             random: Random::new(seed),
             next_id: 1 << 20,
@@ -126,8 +120,7 @@ impl Machine {
             slow_commits: false,
             log_hangs: false,
             commits_hang: false,
-            readable: Arc::default(),
-            uncommitted: None,
+            commit_jobs: Vec::new(),
         };
         machine.settle()?;
         Ok(machine)
@@ -168,98 +161,81 @@ impl Machine {
 
     /// One round; whether anything happened.
     pub fn step(&mut self) -> Result<bool, Error> {
-        self.member
-            .set_now(self.member.now_ms() + self.random.below(20));
-        let mut effects = self.member.advance()?;
-        effects.answers = None; // nobody encodes them
-        if let Some(view) = &effects.view {
-            self.readable.store(view.revision, Ordering::Relaxed);
-        }
-        self.member.view_is_out();
-        // Applying and telling watchers go on in the next round.
-        let hub = self.member.hub();
-        let goes_on = hub.has_work() || hub.has_steps() || self.member.may_apply();
-        let mut busy = !effects.log.is_empty() || goes_on;
-        let due_ms = self.member.next_due_ms();
-        assert!(
-            goes_on || due_ms.is_none_or(|due| due > self.member.now_ms()),
-            "a loop that waits until {due_ms:?} never rests"
-        );
-        effects.log.into_iter().for_each(|job| self.log.push(job));
-        for (token, reply) in effects.replies {
-            let outcome = match reply {
-                Reply::Outcome(Ok(_)) | Reply::Ready => Ok(()),
-                Reply::Outcome(Err(error)) | Reply::Failed(error) => Err(error.to_string()),
-            };
-            self.replies.insert(token, outcome);
-        }
+        self.member.pass(self.random.below(20));
+        let mut outputs = self.member.advance()?;
+        outputs.answers.clear(); // nobody encodes them
+        // A due time that stays over keeps the member from coming to rest.
+        let goes_on = self
+            .member
+            .due_ms()
+            .is_some_and(|due| due <= self.member.now_ms());
+        let mut busy = goes_on || !outputs.log.is_empty() || !outputs.work.is_empty();
+        outputs
+            .log
+            .into_iter()
+            .for_each(|job| self.member.log.push(job));
+        self.replies.extend(outputs.replies);
         let commit_first = self.random.below(2) == 0;
         if !commit_first {
             busy |= self.do_log()?;
         }
-        let mut frozen = self.uncommitted.take();
-        if self.slow_commits {
-            self.uncommitted = effects.commit;
-        } else {
-            frozen = effects.commit.or(frozen);
-        }
-        if self.commits_hang {
-            self.uncommitted = self.uncommitted.take().or(frozen);
-        } else if let Some(frozen) = frozen {
-            match self.commit.commit(&frozen)? {
-                Some(committed) => {
-                    busy = true;
-                    self.member.commit_done(committed);
-                }
-                None => self.uncommitted = Some(frozen),
-            }
-        } else if self.vacuums && self.random.below(8) == 0 {
-            let step = self.commit.vacuum()?;
-            self.member.vacuumed(step);
-        }
-        if effects.vacuum {
-            let step = self.commit.vacuum()?;
-            busy |= step.next != VacuumNext::Wait;
-            self.member.vacuumed(step);
-        }
+        busy |= self.do_commit_jobs(outputs.commit)?;
         if commit_first {
             busy |= self.do_log()?;
         }
-        if let Some(mut step) = effects.compaction {
-            busy = true;
-            let batch = step.planner.step(&step.view, step.rows)?;
-            self.member.compaction_planned(step.planner, batch);
+        for job in outputs.work {
+            self.member.tell_replica(job.run()?);
         }
-        for step in effects.watch_steps {
-            busy = true;
-            let found = catch_up::run(step, self.member.hub().bounds());
-            self.member.watch_found(found);
+        Ok(busy)
+    }
+
+    fn do_commit_jobs(&mut self, new: Vec<CommitJob>) -> Result<bool, Error> {
+        let old = self.commit_jobs.len();
+        self.commit_jobs.extend(new);
+        let count = match (self.commits_hang, self.slow_commits) {
+            (true, _) => return Ok(false),
+            (_, true) => old,
+            _ => self.commit_jobs.len(),
+        };
+        if self.commit_jobs.is_empty() && self.vacuums && self.random.below(8) == 0 {
+            self.member.run_commit_job(CommitJob::Vacuum)?;
+        }
+        let mut busy = count < self.commit_jobs.len();
+        for job in self.commit_jobs.drain(..count) {
+            let input = self
+                .member
+                .commit
+                .run(job)?
+                .expect("no database is replaced");
+            busy |= !matches!(
+                input,
+                Input::Backend {
+                    result: BackendResult::Vacuumed(_, VacuumNext::Wait),
+                    ..
+                }
+            );
+            self.member.tell_replica(input);
         }
         Ok(busy)
     }
 
     fn do_log(&mut self) -> Result<bool, Error> {
+        let log = &mut self.member.log;
         if self.log_hangs {
             return Ok(false);
         }
-        if !self.log.has_waiting() {
-            if let Some(order) = self.log.next_segment() {
-                self.log.offer_segment(order.prepare())?;
-            }
-            return Ok(false);
+        if log.has_waiting() {
+            return self.member.write_log();
         }
-        let mut busy = false;
-        for done in self.log.step()? {
-            busy |= !matches!(done, quorate_node::LogDone::Full(_));
-            self.member.log_done(done)?;
+        if let Some(order) = log.next_segment() {
+            log.offer_segment(order.prepare())?;
         }
-        Ok(busy)
+        Ok(false)
     }
 
     /// A tick and what follows.
     pub fn tick(&mut self) -> Result<(), Error> {
-        self.member.set_now(self.member.now_ms() + 100);
-        self.member.tick();
+        self.member.pass(100);
         self.settle()
     }
 
@@ -288,17 +264,28 @@ impl Machine {
     /// Scrubs the file for a few passes; how many damaged pages were told in the last.
     pub fn scrub_all(&mut self) -> usize {
         (0..20)
-            .map(|_| self.commit.scrub().expect("the file can be read").len())
+            .map(|_| {
+                self.member
+                    .commit
+                    .scrub()
+                    .expect("the file can be read")
+                    .len()
+            })
             .max()
             .unwrap_or(0)
     }
 
     pub fn file_pages(&self) -> u64 {
-        self.commit.db().size() / 4096
+        self.member.commit.db().size() / 4096
     }
 
     pub fn check_file(&self) {
-        let check = self.commit.db().check().expect("the file can be read");
+        let check = self
+            .member
+            .commit
+            .db()
+            .check()
+            .expect("the file can be read");
         assert!(check.is_ok(), "{check:?}");
     }
 }

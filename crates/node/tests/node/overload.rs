@@ -53,8 +53,7 @@ fn behind(of_revocations: u64) -> (Machine, usize) {
     loop {
         ask(&mut machine, token, put(4_000));
         token += 1;
-        let status = machine.member.status();
-        if status.committed - status.applied > GAP {
+        if machine.member.apply_gap() > GAP {
             return (machine, token);
         }
     }
@@ -126,7 +125,7 @@ fn a_compaction_that_waits_for_a_commit_keeps_nobody_awake() {
     for token in 0..4 * commit_writes {
         ask(&mut machine, 100 + token, put(1));
     }
-    machine.member.set_now(machine.member.now_ms() + 1_000);
+    machine.member.pass(1_000);
     machine.settle().expect("the disk is sound");
 
     machine.commits_hang = false;
@@ -189,7 +188,7 @@ fn entries_wait_until_the_answers_before_them_are_encoded() {
     let mut encoding = advance();
     assert_eq!(encoding.replies.len(), 2);
     assert_eq!(advance().replies.len(), 0);
-    let held = encoding.answers.as_mut();
+    let held = encoding.answers.first_mut();
     assert!(held.is_some_and(|held| held.give_back()), "entries wait");
     assert_eq!(advance().replies.len(), 2);
     machine.settle().expect("the disk is sound");

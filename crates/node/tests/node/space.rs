@@ -71,7 +71,7 @@ fn answer(machine: &mut Machine, token: usize) -> Result<(), String> {
         }
         let busy = machine.step().expect("the disk is sound");
         if !busy && !machine.replies.contains_key(&token) {
-            machine.member.set_now(machine.member.now_ms() + 10);
+            machine.member.pass(10);
         }
     }
     panic!("{token} is answered");
@@ -128,7 +128,7 @@ fn the_alarm_is_raised_once_for_all_that_came_together() {
     }
     machine.member.commit_now(20);
     answer(&mut machine, 20).expect("the disk is sound");
-    let before = machine.member.status().committed;
+    let before = machine.member.consensus.status().committed;
     for token in 21..=40 {
         machine.propose(token, put("large", 1));
     }
@@ -137,7 +137,7 @@ fn the_alarm_is_raised_once_for_all_that_came_together() {
         assert_eq!(machine.replies[&token], Err(REFUSED.into()));
     }
     assert!(has_alarm(&machine));
-    assert_eq!(machine.member.status().committed, before + 21);
+    assert_eq!(machine.member.consensus.status().committed, before + 21);
 }
 
 #[test]

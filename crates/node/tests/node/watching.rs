@@ -38,11 +38,11 @@ fn a_read_after_an_event_is_not_older_than_the_event() {
     let mut machine = Machine::start(faulty(5), 5).expect("an empty disk is sound");
     let seen = Arc::default();
     let reader = Reader {
-        readable: machine.readable.clone(),
+        readable: machine.member.host.readable.clone(),
         seen: Arc::clone(&seen),
     };
-    let (hub, view) = machine.member.hub_and_view();
-    let view = view.clone();
+    let view = machine.member.view().clone();
+    let hub = machine.member.hub();
     hub.open(STREAM, Box::new(reader), 0);
     let create = WatchCreateRequest {
         key: b"k".to_vec().into(),

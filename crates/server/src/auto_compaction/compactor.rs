@@ -69,6 +69,10 @@ impl Compactor {
         }
     }
 
+    pub fn time_to_check(&self, now_ms: u64) -> Duration {
+        Duration::from_millis(self.next_check_ms.saturating_sub(now_ms))
+    }
+
     /// Returns the revision to compact, if a compaction is due. The caller reports its end to
     /// [`Compactor::finished`].
     pub fn check(&mut self, now_ms: u64, revision: i64, is_leader: bool) -> Option<i64> {

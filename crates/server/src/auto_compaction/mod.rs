@@ -14,6 +14,9 @@ use quorate_go::duration;
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use std::time::Duration;
 
+/// Time between two looks at a compaction that was proposed.
+const RUNNING_PAUSE: Duration = Duration::from_millis(10);
+
 pub struct AutoCompaction {
     member: Handle,
     compactor: Compactor,
@@ -37,8 +40,8 @@ impl AutoCompaction {
         })
     }
 
-    /// Begins a compaction if one is due, and notices the end of the one that runs. To be called a
-    /// few times a second.
+    /// Begins a compaction if one is due, and notices the end of the one that runs. To be called
+    /// again after [`AutoCompaction::pause`].
     pub fn step(&mut self) {
         let (now_ms, revision) = (self.member.now_ms(), self.member.view().revision);
         if let Some(running) = &self.running {
@@ -72,6 +75,13 @@ impl AutoCompaction {
         let (sender, outcome) = channel();
         self.member.compact(revision, sender);
         self.running = Some(Running { revision, outcome });
+    }
+
+    pub fn pause(&self) -> Duration {
+        match self.running {
+            Some(_) => RUNNING_PAUSE,
+            None => self.compactor.time_to_check(self.member.now_ms()),
+        }
     }
 
     fn log_end(&self, revision: i64, took: Duration, outcome: Result<(), Error>) {

@@ -10,18 +10,14 @@ use crate::request_log::text;
 use prost::Message as _;
 use quorate_api::entry::Kind;
 use quorate_go::duration;
+use quorate_node::Reply;
+use quorate_node::replica::AppliedEntries;
 use quorate_node::store::Answer;
-use quorate_node::{AppliedEntries, Reply};
 use std::time::Duration;
 
-/// Counts entries that were applied together and took `took`; `replies` are their results.
-pub fn count(
-    applied: &AppliedEntries,
-    took: Duration,
-    slow: Duration,
-    replies: &[(Waiter, Reply)],
-) {
-    let tally = &applied.tally;
+/// Counts entries that were applied together; `replies` are their results.
+pub fn count(applied: &AppliedEntries, slow: Duration, replies: &[(Waiter, Reply)]) {
+    let (tally, took) = (&applied.tally, applied.took);
     let entries = tally.len();
     if entries == 0 {
         return;

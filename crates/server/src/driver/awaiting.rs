@@ -7,7 +7,7 @@ use super::{Handle, Waiter};
 use quorate_api::Error;
 use quorate_api::etcdserverpb::alarm_request::AlarmAction;
 use quorate_api::etcdserverpb::{AlarmRequest, AlarmType};
-use quorate_node::{Member, Reply};
+use quorate_node::{Replica, Reply};
 use tokio::sync::oneshot;
 
 /// Whether a reply means success.
@@ -19,10 +19,10 @@ pub(crate) fn outcome(reply: Reply) -> Result<(), Error> {
 }
 
 impl Handle {
-    /// Calls `question` on the member's loop and returns its result. It must be brief.
+    /// Calls `question` on the replica's loop and returns its result. It must be brief.
     pub async fn answer<R: Send + 'static>(
         &self,
-        question: impl FnOnce(&mut Member<Waiter>) -> R + Send + 'static,
+        question: impl FnOnce(&mut Replica<Waiter>) -> R + Send + 'static,
     ) -> Result<R, Error> {
         let (sender, receiver) = oneshot::channel();
         self.ask(Box::new(move |member, _| {
@@ -31,10 +31,10 @@ impl Handle {
         receiver.await.map_err(|_| Error::Stopped)
     }
 
-    /// Lets `begin` start an operation on the member's loop, and waits for the reply.
+    /// Lets `begin` start an operation on the replica's loop, and waits for the reply.
     pub async fn reply(
         &self,
-        begin: impl FnOnce(&mut Member<Waiter>, Waiter) + Send + 'static,
+        begin: impl FnOnce(&mut Replica<Waiter>, Waiter) + Send + 'static,
     ) -> Result<Reply, Error> {
         let (sender, receiver) = oneshot::channel();
         let waiter = Waiter::Then(Box::new(move |reply, _| {
@@ -47,7 +47,7 @@ impl Handle {
     /// As [`Handle::reply`], for operations whose answer has no content.
     pub async fn done(
         &self,
-        begin: impl FnOnce(&mut Member<Waiter>, Waiter) + Send + 'static,
+        begin: impl FnOnce(&mut Replica<Waiter>, Waiter) + Send + 'static,
     ) -> Result<(), Error> {
         outcome(self.reply(begin).await?)
     }

@@ -1,16 +1,14 @@
-//! The inputs that wait for the member's loop, with a queue for each kind of sender.
+//! The inputs that wait for a machine, with a queue for each kind of sender.
 //!
-//! Clients, other members and the member's own threads have separate queues, so that a flood of
-//! requests cannot delay Raft's messages. In each round the loop takes all inputs of its own
-//! threads and of other members, and then some inputs of clients.
+//! The member's own threads, other members and clients have separate queues, which are served in this
+//! order. So a flood of requests cannot delay raft's messages or committed entries.
 //!
 //! Invariants:
 //! - The queues of clients and of other members are bounded in number and in bytes. Inputs that do
 //!   not fit are refused. The queue of the member's own threads needs no bound, since each of its
-//!   inputs is the result of a job that the loop gave out.
+//!   inputs stands for a job or an entry.
 //! - The inputs of one sender are taken in the order in which they came.
 
-use super::member_loop::Input;
 use quorate_api::Error;
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -21,154 +19,118 @@ const INPUTS_MAX: usize = 16 * 1024;
 /// Most bytes of proposals or entries in these queues. An empty queue takes an input of any size.
 const BYTES_MAX: usize = 128 * 1024 * 1024;
 
-#[derive(Default)]
-pub struct Mailbox {
-    queues: Mutex<Queues>,
+/// Where an input comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    Own,
+    Member,
+    Client,
+}
+
+pub struct Mailbox<I> {
+    state: Mutex<State<I>>,
     wake: Condvar,
 }
 
-#[derive(Default)]
-struct Queues {
-    own: VecDeque<Input>,
-    members: Bounded,
-    clients: Bounded,
-    /// Whether the loop waits for an input.
+struct State<I> {
+    /// By origin; each input with its bytes.
+    queues: [VecDeque<(I, usize)>; 3],
+    bytes: [usize; 3],
+    /// Whether a thread waits for an input.
     sleeps: bool,
     is_closed: bool,
 }
 
-#[derive(Default)]
-struct Bounded {
-    inputs: VecDeque<Input>,
-    bytes: usize,
-}
-
-/// An input that was refused, and why.
-pub enum Refused {
-    /// The queue is full.
-    Full(Input),
-    /// The loop has ended.
-    Closed(Input),
-}
-
-impl Refused {
-    /// The input, and the error for its sender.
-    pub fn take(self) -> (Input, Error) {
-        match self {
-            Refused::Full(input) => (input, Error::RequestTooManyRequests),
-            Refused::Closed(input) => (input, Error::Stopped),
-        }
+impl<I> State<I> {
+    fn is_empty(&self) -> bool {
+        self.queues.iter().all(VecDeque::is_empty)
     }
 }
 
-impl Bounded {
-    fn push(&mut self, input: Input) -> Result<(), Refused> {
-        let bytes = input.bytes();
-        let is_full = self.inputs.len() >= INPUTS_MAX || self.bytes + bytes > BYTES_MAX;
-        if is_full && !self.inputs.is_empty() {
-            return Err(Refused::Full(input));
+impl<I> Mailbox<I> {
+    pub fn new() -> Mailbox<I> {
+        Mailbox {
+            state: Mutex::new(State {
+                queues: Default::default(),
+                bytes: [0; 3],
+                sleeps: false,
+                is_closed: false,
+            }),
+            wake: Condvar::new(),
         }
-        self.bytes += bytes;
-        self.inputs.push_back(input);
+    }
+
+    fn state(&self) -> MutexGuard<'_, State<I>> {
+        // No code that holds the lock leaves the queues in an invalid state.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds an input that holds `bytes`, and wakes no thread. A refused input comes back with its error.
+    pub fn push(&self, origin: Origin, input: I, bytes: usize) -> Result<(), (I, Error)> {
+        let (mut state, at) = (self.state(), origin as usize);
+        let count = state.queues[at].len();
+        let is_full = count >= INPUTS_MAX || (count > 0 && state.bytes[at] + bytes > BYTES_MAX);
+        if state.is_closed {
+            return Err((input, Error::Stopped));
+        } else if is_full && origin != Origin::Own {
+            return Err((input, Error::RequestTooManyRequests));
+        }
+        state.bytes[at] += bytes;
+        state.queues[at].push_back((input, bytes));
         Ok(())
     }
 
-    fn take(&mut self, most: usize) -> VecDeque<Input> {
-        // The inputs that stay, which may be many more, are not moved.
-        let taken: VecDeque<Input> = if self.inputs.len() <= most {
-            std::mem::take(&mut self.inputs)
-        } else {
-            self.inputs.drain(..most).collect()
-        };
-        self.bytes -= taken.iter().map(Input::bytes).sum::<usize>();
-        taken
-    }
-}
-
-impl Queues {
-    fn is_empty(&self) -> bool {
-        self.own.is_empty() && self.members.inputs.is_empty() && self.clients.inputs.is_empty()
-    }
-}
-
-impl Mailbox {
-    fn queues(&self) -> MutexGuard<'_, Queues> {
-        // No code that holds the lock leaves the queues in an invalid state.
-        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn put(
-        &self,
-        input: Input,
-        push: impl FnOnce(&mut Queues, Input) -> Result<(), Refused>,
-    ) -> Result<(), Refused> {
-        let mut queues = self.queues();
-        if queues.is_closed {
-            return Err(Refused::Closed(input));
-        }
-        push(&mut queues, input)?;
-        let sleeps = std::mem::take(&mut queues.sleeps);
-        drop(queues);
-        if sleeps {
+    /// Wakes the thread that waits, if there is an input.
+    pub fn wake(&self) {
+        let mut state = self.state();
+        let wakes = !state.is_empty() && std::mem::take(&mut state.sleeps);
+        drop(state);
+        if wakes {
             self.wake.notify_one();
         }
-        Ok(())
     }
 
-    /// Adds an input of one of the member's own threads. Returns `false` if the loop has ended.
-    pub fn tell(&self, input: Input) -> bool {
-        let pushed = self.put(input, |queues, input| {
-            queues.own.push_back(input);
-            Ok(())
-        });
-        pushed.is_ok()
+    /// [`Mailbox::push`], and then [`Mailbox::wake`].
+    pub fn send(&self, origin: Origin, input: I, bytes: usize) -> Result<(), (I, Error)> {
+        self.push(origin, input, bytes).inspect(|()| self.wake())
     }
 
-    /// Adds an input of another member.
-    pub fn receive(&self, input: Input) -> Result<(), Refused> {
-        self.put(input, |queues, input| queues.members.push(input))
+    /// Sends an input of one of the member's own threads. It is dropped if the member has ended.
+    pub fn tell(&self, input: I) {
+        let _ended = self.send(Origin::Own, input, 0);
     }
 
-    /// Adds an input of a client.
-    pub fn ask(&self, input: Input) -> Result<(), Refused> {
-        self.put(input, |queues, input| queues.clients.push(input))
+    pub fn is_empty(&self) -> bool {
+        self.state().is_empty()
     }
 
-    /// Waits for an input, at most for `timeout`. Returns the inputs of the member's own threads
-    /// and of other members.
-    pub fn wait(&self, timeout: Duration) -> impl Iterator<Item = Input> + use<> {
-        let mut queues = self.queues();
-        if queues.is_empty() {
-            queues.sleeps = true;
-            let waited = self
-                .wake
-                .wait_timeout_while(queues, timeout, |queues| queues.is_empty());
-            (queues, _) = waited.unwrap_or_else(PoisonError::into_inner);
-            queues.sleeps = false;
+    /// Waits for an input or for the closing, at most for `timeout`. It may return earlier.
+    pub fn wait(&self, timeout: Duration) {
+        let mut state = self.state();
+        if state.is_empty() && !state.is_closed && !timeout.is_zero() {
+            state.sleeps = true;
+            let waited = self.wake.wait_timeout(state, timeout);
+            waited.unwrap_or_else(PoisonError::into_inner).0.sleeps = false;
         }
-        let own = std::mem::take(&mut queues.own);
-        let members = queues.members.take(usize::MAX);
-        own.into_iter().chain(members)
     }
 
-    /// Takes at most `most` inputs of clients.
-    pub fn take_asked(&self, most: usize) -> VecDeque<Input> {
-        self.queues().clients.take(most)
+    pub fn pop(&self) -> Option<I> {
+        let mut state = self.state();
+        let at = state.queues.iter().position(|queue| !queue.is_empty())?;
+        let (input, bytes) = state.queues[at].pop_front()?;
+        state.bytes[at] -= bytes;
+        Some(input)
     }
 
-    /// To be called when the loop has ended. Drops all inputs, which ends the waiting for their
-    /// answers.
+    /// To be called when the machine has ended. Drops all inputs, which ends the waiting for their answers.
     pub fn close(&self) {
-        let mut queues = self.queues();
-        queues.is_closed = true;
-        let waiting = (
-            std::mem::take(&mut queues.own),
-            queues.members.take(usize::MAX),
-            queues.clients.take(usize::MAX),
-        );
+        let mut state = self.state();
+        state.is_closed = true;
+        let waiting = std::mem::take(&mut state.queues);
         // Dropping an input may run any code, so the lock is released before.
-        drop(queues);
+        drop(state);
         drop(waiting);
+        self.wake.notify_one();
     }
 }
 

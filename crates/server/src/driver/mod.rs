@@ -1,52 +1,55 @@
 //! Runs a member with threads, sockets and files.
 //!
-//! One thread owns the member (Raft, applying, matching of watchers): the member's loop. Others
-//! write and sync the log, commit to the database, serve long reads, let watchers catch up and plan
-//! compactions. The transport's threads call the member through a [`Handle`]. The loop shares only
-//! immutable views with them, and takes their inputs from a bounded [`mailbox`].
-//!
-//! Invariant: a view is published before the replies and events that depend on it are sent.
+//! The [`replica_loop`] has a thread, and the [`consensus_loop`] runs on whichever thread has an input for
+//! it. Others write and sync the log, commit to the database, serve long reads, let watchers catch up and
+//! plan compactions. The transport's threads call the member through a [`Handle`]: they read immutable
+//! views, and put their requests into a bounded [`mailbox`].
 
 mod applied;
 mod awaiting;
+mod consensus_loop;
 mod mailbox;
 mod measured_disk;
-mod member_loop;
 mod notes;
 mod pace;
 mod pages;
 mod peer_host;
 mod read_pool;
+mod replica_loop;
 mod stages;
+mod start;
+mod status;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use awaiting::outcome;
 pub use measured_disk::{MeasuredDisk, oldest_write};
-pub use member_loop::{Input, Settings, Started, start};
 pub use pace::Pace;
 pub(crate) use pages::PAGE;
 pub use read_pool::{Client, ReadPool};
+pub use start::{Settings, Started, start};
 
 use crate::metrics::METRICS;
 use crate::transport::{Body, Responder, Status as GrpcStatus, WakeBatch};
 use arc_swap::{ArcSwap, Guard};
-use mailbox::Mailbox;
+use consensus_loop::ConsensusLoop;
+use mailbox::{Mailbox, Origin};
 use quorate_api as api;
 use quorate_api::entry::{self, Carried};
 use quorate_api::etcdserverpb::CompactionRequest;
 use quorate_node::ids::RequestIds;
+use quorate_node::replica::{HeldAnswers, Input};
 use quorate_node::store::index::Root;
-use quorate_node::store::watch::{Counts, Inbox};
+use quorate_node::store::watch::Inbox;
 use quorate_node::store::{Answer, View};
-use quorate_node::{HeldAnswers, Member, Proposal, ProposalKind, Reply, Status};
+use quorate_node::{Proposal, ProposalKind, Replica, Reply};
+use replica_loop::Mail;
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
-use tokio::sync::Notify;
 
 /// Called with the member's reply on its loop, so it must be brief.
 pub type Then = Box<dyn FnOnce(Reply, &mut WakeBatch) + Send>;
@@ -59,34 +62,37 @@ pub enum Waiter {
 }
 
 /// Called with the member on its loop, so it must be brief.
-pub type Question = Box<dyn FnOnce(&mut Member<Waiter>, &mut WakeBatch) + Send>;
+pub type Question = Box<dyn FnOnce(&mut Replica<Waiter>, &mut WakeBatch) + Send>;
 
-/// Notifies tasks of changes of the member.
-#[derive(Debug, Default)]
-pub struct MemberEvents {
-    /// This member has become the leader.
-    pub leads: Notify,
-    /// The cluster version has changed.
-    pub version_changed: Notify,
+/// News for the thread that starts and stops the server.
+#[derive(Debug)]
+pub enum Event {
+    /// The signal with this name asks the process to end.
+    Signal(&'static str),
+    /// A step of the start that runs on another thread has ended.
+    StepEnded,
+    /// The member can serve requests.
+    Ready,
+    Failed(quorate_node::Error),
+    /// Consensus and replica have ended, after [`Handle::stop`] or after a failure.
+    Stopped,
 }
 
-/// What other threads read of the member's state.
+/// The state that all threads of the member share.
 pub struct Shared {
+    consensus: ConsensusLoop,
+    replica: Mailbox<Mail>,
     view: ArcSwap<View>,
-    status: ArcSwap<Status>,
-    reads_are_local: AtomicBool,
-    term: AtomicU64,
-    events: Arc<MemberEvents>,
-    /// The time of the last tick, on the clock of [`Handle::now_ms`].
-    ticked_ms: AtomicU64,
+    status: status::Statuses,
+    events: Sender<Event>,
     watchers: Arc<Inbox>,
-    watch_counts: ArcSwap<Counts>,
     stopping: AtomicBool,
     /// The ids of the other members that run Quorate, not etcd.
     quorate_peers: ArcSwap<BTreeSet<u64>>,
     ids: RequestIds,
     member_id: u64,
     cluster_id: u64,
+    data_dir: String,
     started: Instant,
     roots: Mutex<KeptRoots>,
     /// Encodes large answers to writes. Long reads are not before them: the member waits with further entries
@@ -98,7 +104,6 @@ pub struct Shared {
 #[derive(Clone)]
 pub struct Handle {
     shared: Arc<Shared>,
-    mailbox: Arc<Mailbox>,
     /// For long reads.
     pub reads: Arc<ReadPool>,
     /// For hashes of the whole database.
@@ -132,19 +137,6 @@ impl Handle {
         self.shared.view.load()
     }
 
-    pub fn status(&self) -> Status {
-        **self.shared.status.load()
-    }
-
-    /// Whether this member knows itself to be the leader.
-    pub fn leads(&self) -> bool {
-        self.shared.status.load().leader == self.shared.member_id
-    }
-
-    pub fn term(&self) -> u64 {
-        self.shared.term.load(Ordering::Relaxed)
-    }
-
     pub fn member_id(&self) -> u64 {
         self.shared.member_id
     }
@@ -156,21 +148,6 @@ impl Handle {
     /// Milliseconds since the start.
     pub fn now_ms(&self) -> u64 {
         self.shared.now_ms()
-    }
-
-    /// Notifies tasks of changes of this member.
-    pub fn events(&self) -> Arc<MemberEvents> {
-        self.shared.events.clone()
-    }
-
-    /// The time of the last tick, on the clock of [`Handle::now_ms`].
-    pub fn ticked_ms(&self) -> u64 {
-        self.shared.ticked_ms.load(Ordering::Relaxed)
-    }
-
-    /// Whether the newest view answers linearizable reads without a message to other members.
-    pub fn reads_are_local(&self) -> bool {
-        self.shared.reads_are_local.load(Ordering::Acquire)
     }
 
     /// Whether all members of the view run Quorate, not etcd.
@@ -272,22 +249,23 @@ impl Handle {
         });
     }
 
-    /// Counts of watchers and streams at the last tick.
-    pub fn watch_counts(&self) -> Counts {
-        **self.shared.watch_counts.load()
-    }
-
-    /// Calls `question` on the member's loop, unless too many inputs wait.
+    /// Calls `question` on the replica's loop, unless too many inputs wait.
     pub fn ask(&self, question: Question) -> Result<(), api::Error> {
-        let asked = self.mailbox.ask(Input::Ask(question));
-        asked.map_err(|refused| refused.take().1)
+        let asked = self
+            .shared
+            .replica
+            .send(Origin::Client, Mail::Ask(question), 0);
+        asked.map_err(|(_, error)| error)
     }
 
     /// Puts a message into the inbox of the watchers' hub, and wakes the loop if `what` says so.
     pub fn tell_watchers(&self, what: impl FnOnce(&Inbox) -> bool) {
         if what(&self.shared.watchers) {
             // A full mailbox keeps the loop awake, and each round reads the inbox.
-            let _awake = self.ask(Box::new(|_, _| {}));
+            let _awake = self
+                .shared
+                .replica
+                .send(Origin::Client, Mail::Input(Input::Wake), 0);
         }
     }
 
@@ -306,15 +284,37 @@ impl Handle {
 
     /// Transfers leadership to another voter, if this member leads and another is connected, and runs `then`.
     pub fn transfer_before_stop(&self, then: Then) {
-        self.mailbox
-            .tell(Input::TransferBeforeStop(Waiter::Then(then)));
+        self.shared
+            .consensus
+            .mailbox
+            .tell(consensus_loop::Mail::Call(Box::new(|consensus| {
+                consensus.transfer_before_stop(Waiter::Then(then));
+                Ok(())
+            })));
     }
 
-    fn send(&self, input: Input) {
-        let Err(refused) = self.mailbox.ask(input) else {
+    /// Transfers leadership to the voter `to`, unless too many such requests wait.
+    pub fn transfer_leader(&self, to: u64, waiter: Waiter) -> Result<(), api::Error> {
+        let call = consensus_loop::Mail::Call(Box::new(move |consensus| {
+            consensus.transfer_leader(to, waiter);
+            Ok(())
+        }));
+        let asked = self.shared.consensus.mailbox.send(Origin::Client, call, 0);
+        asked.map_err(|(_, error)| error)
+    }
+
+    fn send(&self, input: Input<Waiter>) {
+        let bytes = match &input {
+            Input::Propose(proposals) => proposals.iter().map(|p| p.data.len()).sum(),
+            _ => 0,
+        };
+        let sent = self
+            .shared
+            .replica
+            .send(Origin::Client, Mail::Input(input), bytes);
+        let Err((Mail::Input(refused), error)) = sent else {
             return;
         };
-        let (refused, error) = refused.take();
         let waiters = match refused {
             Input::Propose(proposals) => {
                 let tokens = proposals.into_iter().filter_map(|proposal| proposal.token);
@@ -331,11 +331,13 @@ impl Handle {
         }
     }
 
-    /// Stops the loop. `done` gets a message when all applied entries are durable in the database.
-    pub fn stop(&self, done: Sender<()>) {
+    /// Stops the member when the entries that are applied now are durable in the database. Newer ones are not
+    /// waited for: on a busy cluster there are always some. [`Event::Stopped`] follows.
+    pub fn stop(&self) {
         self.shared.stopping.store(true, Ordering::Release);
-        // If the loop has ended already, `done` is dropped.
-        self.mailbox.tell(Input::Stop(done));
+        let shared = self.shared.clone();
+        let stop = Waiter::Then(Box::new(move |_, _| shared.replica.tell(Mail::Stop)));
+        self.shared.replica.tell(Mail::Input(Input::Commit(stop)));
     }
 
     /// Keeps the index of a view for a while: a client that reads page by page asks for the same
@@ -364,20 +366,21 @@ impl Shared {
         self.roots.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Publishes the status, and then wakes the tasks that wait for this member to lead. If they
-    /// were woken before, they would still see another leader and wait again.
-    fn publish(&self, status: Status) {
-        let before = **self.status.load();
-        if before == status {
-            return;
-        }
-        self.term.store(status.term, Ordering::Relaxed);
-        self.reads_are_local
-            .store(status.reads_are_local, Ordering::Release);
-        self.status.store(Arc::new(status));
-        if status.leader == self.member_id && before.leader != status.leader {
-            self.events.leads.notify_one();
-        }
+    /// The time until `due_ms`; endless if nothing is due.
+    fn time_until(&self, due_ms: Option<u64>) -> Duration {
+        let until = |ms| Duration::from_millis(ms).saturating_sub(self.started.elapsed());
+        due_ms.map_or(Duration::MAX, until)
+    }
+
+    fn report(&self, event: Event) {
+        // The receiver is gone if the server is ending.
+        let _unheard = self.events.send(event);
+    }
+
+    /// Ends the member with an error.
+    fn fail(&self, error: quorate_node::Error) {
+        self.report(Event::Failed(error));
+        self.replica.tell(Mail::Stop);
     }
 
     /// Passes a reply to the one that waits for it. `answers` holds the memory of all answers of
@@ -429,7 +432,7 @@ impl Shared {
         let header = crate::services::header(
             self.cluster_id,
             self.member_id,
-            self.term.load(Ordering::Relaxed),
+            self.status.term.load(Ordering::Relaxed),
         );
         let revision = self.view.load().revision;
         move |answer| crate::services::answer::encode(answer, header, revision)
@@ -439,14 +442,13 @@ impl Shared {
 /// The memory of a round's answers, until all of them are encoded. Wakes the loop if it waits for that.
 struct AnswersToEncode {
     held: HeldAnswers,
-    mailbox: Arc<Mailbox>,
+    shared: Arc<Shared>,
 }
 
 impl Drop for AnswersToEncode {
     fn drop(&mut self) {
         if self.held.give_back() {
-            // Where the loop has ended, nothing waits.
-            let _is_there = self.mailbox.tell(Input::AnswersEncoded);
+            self.shared.replica.tell(Mail::Input(Input::Wake));
         }
     }
 }

@@ -41,8 +41,8 @@ fn refusal(change: &MemberChange, error: Error) -> Option<&'static str> {
 }
 
 /// Writes a note to the log.
-pub fn write(note: &Note, shared: &Shared, data_dir: &str) {
-    let (cluster, member) = (hex(shared.cluster_id()), hex(shared.member_id()));
+pub fn write(note: &Note, shared: &Shared) {
+    let (cluster, member) = (hex(shared.cluster_id), hex(shared.member_id));
     match note {
         Note::Raft(line) => match line.level {
             quorate_node::Level::Debug => tracing::debug!("logger" = "raft", "{}", line.text),
@@ -129,7 +129,7 @@ pub fn write(note: &Note, shared: &Shared, data_dir: &str) {
             "failed to remove old files of the log; trying again later"
         ),
         Note::DiskFull(what) => tracing::warn!(
-            "data-dir" = data_dir,
+            "data-dir" = shared.data_dir.as_str(),
             "error" = what.as_str(),
             "no space for the log; proposals are refused until there is"
         ),
@@ -141,10 +141,12 @@ pub fn write(note: &Note, shared: &Shared, data_dir: &str) {
         ),
         Note::DiskHasSpace => tracing::info!("the log has space again"),
         Note::DiskHangs => tracing::warn!(
-            "data-dir" = data_dir,
+            "data-dir" = shared.data_dir.as_str(),
             "the disk of the log has not finished a write for an election timeout; a leader that is \
              not the only voter transfers leadership"
         ),
+        Note::DatabaseFull => tracing::warn!("no space to commit to the database; trying again"),
+        Note::DatabaseHasSpace => tracing::info!("the database has space again"),
         Note::DiskWrites => tracing::info!("the disk of the log has finished its write"),
         Note::Compacted {
             revision,

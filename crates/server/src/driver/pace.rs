@@ -57,7 +57,7 @@ impl Pace {
 
     /// Counts bytes that were sent, and pauses if they were sent too fast.
     pub fn sent(&mut self, bytes: u64) {
-        let busy = self.shared.status.load().pending > 0;
+        let busy = self.shared.status.both().1.pending > 0;
         let rest = self.stretch.sent(bytes, self.began.elapsed(), busy);
         if !rest.is_zero() {
             std::thread::sleep(rest);

@@ -1,8 +1,8 @@
-//! Reads long lists from the member's loop in parts, so that the loop is not held up.
+//! Reads long lists from the replica's loop in parts, so that the loop is not held up.
 
 use super::{Handle, Waiter};
 use quorate_api::Error;
-use quorate_node::Member;
+use quorate_node::Replica;
 use std::sync::mpsc::channel;
 use tokio::sync::oneshot;
 
@@ -16,7 +16,7 @@ impl Handle {
     pub(crate) fn rest<T, E>(
         &self,
         mut list: Vec<T>,
-        next: impl Fn(&mut Member<Waiter>, Option<&T>) -> Result<Vec<T>, E> + Clone + Send + 'static,
+        next: impl Fn(&mut Replica<Waiter>, Option<&T>) -> Result<Vec<T>, E> + Clone + Send + 'static,
     ) -> Result<Vec<T>, E>
     where
         T: Clone + Send + 'static,

@@ -1,13 +1,14 @@
 //! Connects the member with the transport between members, and sends databases through it.
 
-use super::mailbox::{Mailbox, Refused};
-use super::member_loop::Input;
+use super::consensus_loop::{Call, Mail};
+use super::mailbox::Origin;
 use super::{Pace, Shared};
 use crate::peers::{Failure, LocalMember, Refusal, SnapshotSource, SnapshotTaken};
+use quorate_node::bolt::ReadTx;
 use quorate_node::boot::Directories;
+use quorate_node::consensus::Input;
 use quorate_node::disk::Disk;
 use quorate_node::raft::Message;
-use quorate_node::store::View;
 use quorate_node::{Error, Received, SnapshotFate, store};
 use std::collections::BTreeSet;
 use std::io;
@@ -19,7 +20,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// Implements [`LocalMember`].
 pub(super) struct PeerHost {
     pub(super) shared: Arc<Shared>,
-    pub(super) mailbox: Arc<Mailbox>,
     pub(super) disk: Arc<dyn Disk>,
     pub(super) directories: Directories,
     pub(super) store: store::Config,
@@ -29,8 +29,20 @@ pub(super) struct PeerHost {
 
 impl LocalMember for PeerHost {
     fn receive(&self, messages: Vec<Message>) -> Vec<Message> {
-        match self.mailbox.receive(Input::Messages(messages)) {
-            Err(Refused::Full(Input::Messages(messages))) => messages,
+        let entries = messages.iter().flat_map(|message| &message.entries);
+        let bytes = entries.map(|entry| entry.data.len()).sum();
+        let (consensus, mail) = (
+            &self.shared.consensus,
+            Mail::Input(Input::Messages(messages)),
+        );
+        let pushed = consensus.mailbox.push(Origin::Member, mail, bytes);
+        consensus.run_waiting();
+        match pushed {
+            Err((Mail::Input(Input::Messages(messages)), error))
+                if error != quorate_api::Error::Stopped =>
+            {
+                messages
+            }
             _ => Vec::new(),
         }
     }
@@ -41,17 +53,14 @@ impl LocalMember for PeerHost {
         }
         let index = message.snapshot.as_ref().map_or(0, |s| s.metadata.index);
         let (disk, directories, config) = (self.disk.clone(), self.directories.clone(), self.store);
-        let (mailbox, opening) = (self.mailbox.clone(), self.opening.clone());
+        let (shared, opening) = (self.shared.clone(), self.opening.clone());
         // Opening a database reads every page, which can take long.
         let opened = std::thread::Builder::new()
             .name("received".into())
             .spawn(move || {
                 let _alone = opening.lock().unwrap_or_else(PoisonError::into_inner);
                 match Received::open(&disk, &directories, index, config) {
-                    Ok(received) => {
-                        let input = Input::Snapshot(Box::new((message, received, taken)));
-                        mailbox.tell(input);
-                    }
+                    Ok(received) => answer(taken, offer(&shared, message, received)),
                     Err(error) => answer(taken, Err(unusable(&*disk, &database, &error))),
                 }
             });
@@ -67,16 +76,19 @@ impl LocalMember for PeerHost {
 
     fn unreachable(&self, id: u64) {
         // If the mailbox is full, the next lost message reports it again.
-        let _said_again = self.mailbox.receive(Input::Unreachable(id));
+        let mail = Mail::Input(Input::Unreachable(id));
+        let _said_again = self.shared.consensus.mailbox.send(Origin::Member, mail, 0);
     }
 
     fn snapshot_sent(&self, id: u64, ok: bool) {
         // Raft sends nothing else to this member until it knows the outcome.
-        self.mailbox.tell(Input::SnapshotSent(id, ok));
+        let mail = Mail::Input(Input::SnapshotSent(id, ok));
+        self.shared.consensus.mailbox.tell(mail);
     }
 
     fn peer_activity_changed(&self, id: u64, is_active: bool) {
-        self.mailbox.tell(Input::PeerActive(id, is_active));
+        let mail = Mail::Input(Input::PeerActive(id, is_active));
+        self.shared.consensus.mailbox.tell(mail);
     }
 
     fn runs_quorate(&self, id: u64, is_so: bool) {
@@ -93,23 +105,28 @@ impl LocalMember for PeerHost {
 
     fn failed(&self, failure: Failure) {
         match failure {
-            Failure::Removed => {
-                self.mailbox.tell(Input::Fatal(Error::Removed));
-            }
+            Failure::Removed => self.shared.fail(Error::Removed),
         }
     }
 }
 
 /// Reports the outcome to the task that received the snapshot.
-pub(super) fn answer(taken: SnapshotTaken, outcome: Result<(), Refusal>) {
+fn answer(taken: SnapshotTaken, outcome: Result<(), Refusal>) {
     let _gone = taken.send(outcome);
 }
 
-/// The answer to the sender of a snapshot.
-pub(super) fn outcome_of(fate: SnapshotFate) -> Result<(), Refusal> {
-    match fate {
-        SnapshotFate::Taken | SnapshotFate::NotNeeded => Ok(()),
-        SnapshotFate::Busy => Err(Refusal::Busy),
+/// Gives consensus a snapshot, and waits for the answer to its sender. A database that is not used is freed here.
+fn offer(shared: &Shared, message: Message, received: Box<Received>) -> Result<(), Refusal> {
+    let (sender, fate) = sync_channel(1);
+    let step: Call = Box::new(move |consensus| {
+        let _is_waiting = sender.send(consensus.step_snapshot(message, received)?);
+        Ok(())
+    });
+    shared.consensus.mailbox.tell(Mail::Call(step));
+    match fate.recv() {
+        Ok(SnapshotFate::Taken | SnapshotFate::NotNeeded(_)) => Ok(()),
+        Ok(SnapshotFate::Busy(_)) => Err(Refusal::Busy),
+        Err(_) => Err(Refusal::Stopping),
     }
 }
 
@@ -131,9 +148,9 @@ fn unusable(disk: &dyn Disk, database: &Path, error: &Error) -> Refusal {
 /// The number of pieces that are read ahead.
 const PIECES: usize = 2;
 
-/// Reads the database of a view on a thread of its own.
+/// Reads a database on a thread of its own.
 pub(super) struct Database {
-    view: Arc<View>,
+    file: ReadTx,
     shared: Arc<Shared>,
     pieces: Option<Receiver<io::Result<Vec<u8>>>>,
     piece: Vec<u8>,
@@ -143,9 +160,9 @@ pub(super) struct Database {
 }
 
 impl Database {
-    pub(super) fn new(view: Arc<View>, shared: Arc<Shared>) -> Database {
+    pub(super) fn new(file: ReadTx, shared: Arc<Shared>) -> Database {
         Database {
-            view,
+            file,
             shared,
             pieces: None,
             piece: Vec::new(),
@@ -156,7 +173,7 @@ impl Database {
 
     fn begin(&self) -> io::Result<Receiver<io::Result<Vec<u8>>>> {
         let (sender, pieces) = sync_channel(PIECES);
-        let file = self.view.file.clone();
+        let file = self.file.clone();
         let mut pace = Pace::new(self.shared.clone());
         std::thread::Builder::new()
             .name("database".into())
@@ -176,7 +193,7 @@ impl Database {
 
 impl SnapshotSource for Database {
     fn len(&self) -> u64 {
-        self.view.file.size()
+        self.file.size()
     }
 
     fn read_at(&mut self, offset: u64, mut into: &mut [u8]) -> io::Result<()> {

@@ -1,7 +1,6 @@
-use super::mailbox::Mailbox;
-use super::member_loop::{CLIENT_TIME, Input};
-use super::stages::{CommitJob, run_commit};
-use super::{AnswersToEncode, Handle, Question, Shared, Waiter};
+use super::replica_loop::Mail;
+use super::status::Statuses;
+use super::{Event, Handle, Question, Waiter};
 use crate::config::Config;
 use crate::server::boot_settings::boot_settings;
 use crate::testing::{TestMember, TestServer, call};
@@ -11,15 +10,13 @@ use quorate_api::etcdserverpb::{
     DeleteRangeRequest, InternalRaftRequest, PutRequest, RangeRequest, RequestHeader, RequestOp,
     TxnRequest, request_op,
 };
-use quorate_node::boot::{Booted, boot};
-use quorate_node::disk::faulty::FaultyDisk;
-use quorate_node::store::commit::Frozen;
-use quorate_node::{CommitStage, LogStage, Member, Proposal, ProposalKind, Reply, Status};
+use quorate_node::{ConsensusStatus, Proposal, ProposalKind, Reply};
 use std::pin::pin;
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::channel;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Longer than any machine takes that works at all.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -65,199 +62,104 @@ fn a_member_that_is_written_to_all_the_time_can_be_stopped() {
     for _ in 0..16 {
         keep_writing(&lone.started.handle);
     }
-    let (sender, stopped) = channel();
-    lone.started.handle.stop(sender);
-    assert_eq!(stopped.recv_timeout(PATIENCE), Ok(()));
+    lone.started.handle.stop();
+    assert!(matches!(
+        lone.events.recv_timeout(PATIENCE),
+        Ok(Event::Stopped)
+    ));
 }
 
 /// Notes, when it is woken, whether this member leads by then.
 struct Woken {
-    shared: Arc<Shared>,
+    status: Statuses,
     found_leading: Mutex<Option<bool>>,
 }
 
 impl Wake for Woken {
     fn wake(self: Arc<Self>) {
-        let leads = self.shared.status.load().leader == self.shared.member_id;
+        let leads = self.status.leader.load(Ordering::Relaxed) == 7;
         *self.found_leading.lock().unwrap() = Some(leads);
     }
 }
 
 #[test]
 fn whoever_is_woken_by_a_new_leader_finds_it_leading() {
-    let config = Config::of_flags(&["--data-dir=/m"]);
-    let lone = TestMember::start(&config, Duration::from_secs(3600));
-    // Its loop must not publish anything meanwhile.
-    let (stopped, is_stopped) = channel();
-    lone.started.handle.stop(stopped);
-    is_stopped.recv().unwrap();
-    let shared = lone.started.handle.shared.clone();
-    shared.publish(Status::default());
-
     let woken = Arc::new(Woken {
-        shared: shared.clone(),
+        status: Statuses::default(),
         found_leading: Mutex::default(),
     });
     let waker = Waker::from(woken.clone());
-    let mut context = Context::from_waker(&waker);
-    // It led before, which may not have been taken notice of.
-    let _noticed = pin!(shared.events.leads.notified()).poll(&mut context);
-    let mut leads = pin!(shared.events.leads.notified());
-    assert!(leads.as_mut().poll(&mut context).is_pending());
-    shared.publish(Status {
-        leader: shared.member_id,
-        ..Status::default()
-    });
+    let mut leads = pin!(woken.status.events.leads.notified());
+    assert!(
+        leads
+            .as_mut()
+            .poll(&mut Context::from_waker(&waker))
+            .is_pending()
+    );
+    let status = ConsensusStatus {
+        leader: 7,
+        ..Default::default()
+    };
+    woken.status.publish_consensus(status, 7);
     assert_eq!(*woken.found_leading.lock().unwrap(), Some(true));
 }
 
 #[test]
-fn a_client_that_takes_long_holds_up_no_other_member_for_those_behind_it() {
-    let config = Config::of_flags(&["--data-dir=/m"]);
-    let lone = TestMember::start(&config, Duration::from_secs(3600));
+fn consensus_goes_on_while_the_replica_is_busy() {
+    let lone = TestMember::start(&Config::of_flags(&["--data-dir=/m"]), PATIENCE);
     let handle = &lone.started.handle;
-    // All of them wait when the loop looks.
-    let (open, gate) = channel::<()>();
-    handle
-        .ask(Box::new(move |_, _| gate.recv().unwrap()))
-        .unwrap();
-    let (note, noted) = channel();
-    let (mailbox, of_member) = (handle.mailbox.clone(), note.clone());
+    let ((busy, is_busy), (open, gate)) = (channel(), channel::<()>());
     let long: Question = Box::new(move |_, _| {
-        let began = Instant::now();
-        while began.elapsed() < CLIENT_TIME {
-            std::hint::spin_loop();
-        }
-        let urgent = Input::Ask(Box::new(move |_, _| of_member.send("member").unwrap()));
-        assert!(mailbox.receive(urgent).is_ok());
+        busy.send(()).unwrap();
+        assert!(gate.recv().is_err());
     });
-    handle.ask(long).unwrap();
-    handle
-        .ask(Box::new(move |_, _| note.send("client").unwrap()))
-        .unwrap();
-    open.send(()).unwrap();
-    assert_eq!(noted.iter().collect::<Vec<_>>(), ["member", "client"]);
-}
-
-/// Lets time pass until there is something to commit.
-fn next_commit(member: &mut Member<Waiter>, log: &mut LogStage) -> Frozen {
-    loop {
-        member.set_now(member.now_ms() + 1_000);
-        member.tick();
-        let effects = member.advance().unwrap();
-        effects.log.into_iter().for_each(|job| log.push(job));
-        for done in log.step().unwrap() {
-            member.log_done(done).unwrap();
-        }
-        if let Some(commit) = effects.commit {
-            return commit;
-        }
+    handle.shared.replica.tell(Mail::Ask(long));
+    is_busy.recv().unwrap();
+    let since_ms = handle.now_ms();
+    while handle.ticked_ms() <= since_ms {
+        let (sender, answered) = channel();
+        handle.transfer_before_stop(Box::new(move |_, _| sender.send(()).unwrap()));
+        assert_eq!(answered.recv_timeout(PATIENCE), Ok(()));
     }
+    assert!(
+        handle.alive_ms() <= since_ms,
+        "health checks see the replica"
+    );
+    drop(open);
 }
 
 #[test]
-fn a_commit_without_space_holds_up_neither_another_database_nor_the_end() {
-    let config = Config::of_flags(&["--data-dir=/m"]);
-    let start = |disk: &Arc<FaultyDisk>| -> Booted<Waiter> {
-        boot(disk.clone(), boot_settings(&config, 1)).unwrap()
-    };
-    let disk = Arc::new(FaultyDisk::new(1));
-    let Booted {
-        mut member,
-        mut log,
-        db,
-        ..
-    } = start(&disk);
-    let mut stage = CommitStage::new(db, 0);
-    let mut is_proposed = false;
-    let commit = loop {
-        let commit = next_commit(&mut member, &mut log);
-        if member.view().revision > 1 {
-            break commit;
-        }
-        let committed = stage.commit(&commit).unwrap();
-        member.commit_done(committed.expect("there is space"));
-        if member.status().leader != 0 && !std::mem::replace(&mut is_proposed, true) {
-            // The file must grow for it.
-            member.propose(vec![put(1, vec![0; 1 << 20], None)]);
-        }
-    };
-    disk.set_space(Some(0));
-    let other = start(&Arc::new(FaultyDisk::new(2)));
-    let (jobs, taken) = channel();
-    jobs.send(CommitJob::Commit(commit)).unwrap();
-    jobs.send(CommitJob::Replace(other.db, 0)).unwrap();
-    drop(jobs);
-
-    let mailbox = Arc::new(Mailbox::default());
-    let (ended, has_ended) = channel();
-    let to_loop = mailbox.clone();
-    std::thread::spawn(move || {
-        run_commit(stage, &taken, &to_loop);
-        ended.send(()).unwrap();
-    });
-    assert_eq!(has_ended.recv_timeout(PATIENCE), Ok(()));
-    let told: Vec<Input> = mailbox.wait(Duration::ZERO).collect();
-    assert!(matches!(
-        told[..],
-        [Input::NoSpaceToCommit, Input::DatabaseReplaced]
-    ));
-}
-
-#[test]
-fn answers_that_entries_wait_for_wake_the_loop_when_they_are_encoded() {
+fn answers_that_entries_wait_for_wake_the_replica_when_they_are_encoded() {
     const VALUE_BYTES: usize = 4_000;
-    let config = Config::of_flags(&["--data-dir=/m"]);
-    let mut settings = boot_settings(&config, 1);
+    let mut settings = boot_settings(&Config::of_flags(&["--data-dir=/m"]), 1);
     settings.member.max_answer_bytes = 2 * VALUE_BYTES as u64;
-    let booted = boot(Arc::new(FaultyDisk::new(1)), settings).unwrap();
-    let (mut member, mut log): (Member<Waiter>, _) = (booted.member, booted.log);
-    let read = |id| {
-        let range = request_op::Request::RequestRange(RangeRequest {
-            key: b"k".to_vec().into(),
-            ..Default::default()
-        });
-        let mut proposal = put(id, Vec::new(), Some(Waiter::Then(Box::new(|_, _| {}))));
-        let request = InternalRaftRequest {
-            header: Some(RequestHeader {
-                id,
-                ..Default::default()
-            }),
-            txn: Some(TxnRequest {
-                success: vec![RequestOp {
-                    request: Some(range),
-                }],
-                ..Default::default()
-            }),
-            ..Default::default()
-        };
-        proposal.data = request.encode_to_vec().into();
-        proposal
+    // No timer is to wake it.
+    settings.member.tick_ms = 3_600_000;
+    settings.member.commit_interval_ms = 3_600_000;
+    let served = TestServer::of(TestMember::boot(settings, PATIENCE), &Config::of_flags(&[]));
+    let put = request_op::Request::RequestPut(PutRequest {
+        key: "k".into(),
+        value: vec![0; VALUE_BYTES].into(),
+        ..Default::default()
+    });
+    let range = request_op::Request::RequestRange(RangeRequest {
+        key: "k".into(),
+        ..Default::default()
+    });
+    let txn = TxnRequest {
+        success: [put, range]
+            .map(|op| RequestOp { request: Some(op) })
+            .into(),
+        ..Default::default()
     };
-    let mailbox = Arc::new(Mailbox::default());
-    let (mut is_proposed, mut answers) = (false, Vec::new());
-    let mut held_answers = 0;
-    while held_answers < 2 {
-        member.set_now(member.now_ms() + 100);
-        member.tick();
-        if member.status().leader != 0 && !std::mem::replace(&mut is_proposed, true) {
-            member.propose(vec![put(1, vec![0; VALUE_BYTES], None), read(2), read(3)]);
-        }
-        let effects = member.advance().unwrap();
-        effects.log.into_iter().for_each(|job| log.push(job));
-        for done in log.step().unwrap() {
-            member.log_done(done).unwrap();
-        }
-        held_answers += effects.replies.len();
-        answers.extend(effects.answers.map(|held| AnswersToEncode {
-            held,
-            mailbox: mailbox.clone(),
-        }));
+    let calls = [(); 10].map(|()| call(Method::KVTxn, &txn));
+    for (call, _) in &calls {
+        assert!(served.services.unary(call).is_ok());
     }
-    assert!(mailbox.wait(Duration::ZERO).next().is_none());
-    drop(answers);
-    let told: Vec<Input> = mailbox.wait(Duration::ZERO).collect();
-    assert!(matches!(told[..], [Input::AnswersEncoded]));
+    served.services.member.flush();
+    for (_, answered) in calls {
+        assert!(served.wait(answered).is_ok());
+    }
 }
 
 #[test]

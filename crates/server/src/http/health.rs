@@ -96,11 +96,11 @@ fn excluded(request: &HttpRequest) -> BTreeSet<&str> {
 /// Whether this member works, with or without a quorum.
 fn check_alive(services: &Services) -> Result<(), String> {
     let member = &services.member;
-    let quiet_ms = member.now_ms().saturating_sub(member.ticked_ms());
+    let quiet_ms = member.now_ms().saturating_sub(member.alive_ms());
     judge(Duration::from_millis(quiet_ms), oldest_write())
 }
 
-/// `quiet` is the time since the last tick, `write` the age of the oldest write to the disk.
+/// `quiet` is the time for which the member has not moved, `write` the age of the oldest write to the disk.
 fn judge(quiet: Duration, write: Option<Duration>) -> Result<(), String> {
     let seconds = |time: Duration| duration::format(Duration::from_secs(time.as_secs()));
     if quiet > HUNG_AFTER {
@@ -142,7 +142,7 @@ async fn health(services: &Services, request: &HttpRequest) -> HttpResponse {
         .find(|name| !excluded.contains(name));
     let reason = if let Some(alarm) = alarm {
         format!("ALARM {alarm}")
-    } else if !serializable && member.status().leader == 0 {
+    } else if !serializable && member.leader() == 0 {
         "RAFT NO LEADER".to_owned()
     } else {
         let outcome = match serializable {
@@ -180,7 +180,7 @@ async fn run_check(services: &Services, name: &str) -> Result<(), String> {
             .await
             .map_err(|e| format!("range error: {e}")),
         "serializable_read" => check_alive(services).map_err(|e| format!("range error: {e}")),
-        "non_learner" if member.status().is_learner => Err("not supported for learner".into()),
+        "non_learner" if member.is_learner() => Err("not supported for learner".into()),
         _ => Ok(()),
     }
 }

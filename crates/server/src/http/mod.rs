@@ -173,15 +173,15 @@ async fn metrics(
 }
 
 fn debug_vars(member: &Handle) -> HttpResponse {
-    let status = member.status();
+    let (consensus, replica) = member.status();
     let vars = serde_json::json!({
         "cmdline": std::env::args().collect::<Vec<_>>(),
         "raft.status": {
             "id": format!("{:x}", member.member_id()),
-            "term": status.term,
-            "commit": status.committed,
-            "applied": status.applied,
-            "lead": format!("{:x}", status.leader),
+            "term": consensus.term,
+            "commit": consensus.committed,
+            "applied": replica.applied,
+            "lead": format!("{:x}", consensus.leader),
         },
     });
     response(

@@ -14,17 +14,18 @@ macro_rules! write_all {
 }
 
 pub fn write(page: &mut Page, member: &Handle) {
-    let (status, view, watch) = (member.status(), member.view(), member.watch_counts());
+    let (consensus, replica) = member.status();
+    let (view, watch) = (member.view(), replica.watch);
     write_all! { page:
-        Gauge "etcd_server_has_leader" = status.leader != 0, "1 where there is a leader.";
+        Gauge "etcd_server_has_leader" = consensus.leader != 0, "1 where there is a leader.";
         Gauge "etcd_server_is_leader" = member.leads(), "1 where this member leads.";
-        Gauge "etcd_server_is_learner" = status.is_learner, "1 where this member learns and does not vote.";
-        Counter "etcd_server_leader_changes_seen_total" = status.leader_changes, "Leaders that came since the start.";
-        Gauge "etcd_server_proposals_committed_total" = status.committed, "Index of the last entry that is committed.";
-        Gauge "etcd_server_proposals_applied_total" = status.applied, "Index of the last entry that is applied.";
-        Gauge "etcd_server_proposals_pending" = status.pending, "Proposals under way.";
-        Counter "etcd_server_proposals_failed_total" = status.failed, "Proposals given up or refused.";
-        Counter "etcd_server_slow_read_indexes_total" = status.slow_reads, "Rounds for linearizable reads that the leader answered too late, or not at all.";
+        Gauge "etcd_server_is_learner" = replica.is_learner, "1 where this member learns and does not vote.";
+        Counter "etcd_server_leader_changes_seen_total" = consensus.leader_changes, "Leaders that came since the start.";
+        Gauge "etcd_server_proposals_committed_total" = consensus.committed, "Index of the last entry that is committed.";
+        Gauge "etcd_server_proposals_applied_total" = replica.applied, "Index of the last entry that is applied.";
+        Gauge "etcd_server_proposals_pending" = replica.pending, "Proposals under way.";
+        Counter "etcd_server_proposals_failed_total" = replica.failed, "Proposals given up or refused.";
+        Counter "etcd_server_slow_read_indexes_total" = replica.slow_reads, "Rounds for linearizable reads that the leader answered too late, or not at all.";
 
         Gauge "etcd_server_quota_backend_bytes" = view.quota.max_bytes.unwrap_or(-1), "Size of the database that raises the space alarm, in bytes; -1 for none.";
         Gauge "etcd_mvcc_db_total_size_in_bytes" = view.sizes.total, "Size of the database, in bytes.";

@@ -254,6 +254,7 @@ fn what_happens_is_counted_and_no_name_is_lost() {
     // Whatever is applied is slow.
     let TestMember {
         started,
+        events,
         peers,
         runtime,
         turn: _until_the_end,
@@ -412,7 +413,6 @@ fn what_happens_is_counted_and_no_name_is_lost() {
     assert_eq!(shown, expected);
 
     transport.shutdown(Duration::ZERO);
-    let (sender, stopped) = channel();
-    member.stop(sender);
-    stopped.recv().unwrap();
+    member.stop();
+    events.recv().unwrap();
 }

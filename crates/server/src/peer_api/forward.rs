@@ -56,8 +56,8 @@ impl Peers {
     /// Waits until there is a leader.
     async fn leader(&self, deadline: Instant) -> Result<Member, Error> {
         loop {
-            let (view, status) = (self.member.view(), self.member.status());
-            if let Some(leader) = view.membership.get(status.leader) {
+            let view = self.member.view();
+            if let Some(leader) = view.membership.get(self.member.leader()) {
                 if leader.peer_urls.is_empty() {
                     return Err(Error::NoLeader);
                 }

@@ -22,7 +22,7 @@ use quorate_api::etcdserverpb::{
 };
 use quorate_api::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use quorate_node::store::lease::Renewal;
-use quorate_node::{Member, Revocation};
+use quorate_node::{Replica, Revocation};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -51,7 +51,7 @@ pub(crate) enum LeaseError {
     Member(#[from] Error),
 }
 
-/// The outcome of an attempt to renew a lease on the member's loop.
+/// The outcome of an attempt to renew a lease on the replica's loop.
 pub(crate) enum RenewalAttempt {
     /// Renewed; its TTL in seconds.
     Renewed(i64),
@@ -68,20 +68,19 @@ pub(crate) enum RenewalAttempt {
 }
 
 /// Whether the loop has ticked lately. If not, this member may have missed an election.
-pub(crate) fn is_ticking(handle: &Handle, member: &Member<Waiter>) -> bool {
+pub(crate) fn is_ticking(handle: &Handle, member: &Replica<Waiter>) -> bool {
     let trusted_ms = TICKS_TRUSTED * member.config().tick_ms;
     member.now_ms().saturating_sub(handle.ticked_ms()) <= trusted_ms
 }
 
 /// Whether there are entries that are committed and not applied yet.
-pub(crate) fn is_behind(member: &Member<Waiter>) -> bool {
-    let status = member.status();
-    status.applied < status.committed
+pub(crate) fn is_behind(member: &Replica<Waiter>) -> bool {
+    member.apply_gap() > 0
 }
 
 /// Renews a lease on the loop, if that can be done now. `arrived_ms`: when the request came, on the member's
 /// clock.
-pub(crate) fn try_renew(member: &mut Member<Waiter>, id: i64, arrived_ms: u64) -> RenewalAttempt {
+pub(crate) fn try_renew(member: &mut Replica<Waiter>, id: i64, arrived_ms: u64) -> RenewalAttempt {
     match member.lessor().renew(id, arrived_ms) {
         Renewal::Renewed {
             ttl_s,
@@ -112,7 +111,7 @@ pub(crate) fn try_renew(member: &mut Member<Waiter>, id: i64, arrived_ms: u64) -
     }
 }
 
-/// The outcome of looking up a lease on the member's loop.
+/// The outcome of looking up a lease on the replica's loop.
 pub(crate) enum LeaseLookup {
     Found(LeaseInfo),
     NotFound,
@@ -160,7 +159,7 @@ impl LeaseInfo {
 }
 
 /// Looks up a lease on the loop.
-pub(crate) fn look_up(member: &mut Member<Waiter>, id: i64, keys: bool) -> LeaseLookup {
+pub(crate) fn look_up(member: &mut Replica<Waiter>, id: i64, keys: bool) -> LeaseLookup {
     let now_ms = member.now_ms();
     let lessor = member.lessor();
     let Some(info) = lessor.info(id, now_ms) else {
@@ -228,7 +227,7 @@ async fn is_leader_for_sure(member: &Handle) -> Result<bool, LeaseError> {
         tracing::warn!("error" = %error, "Failed to check current member's leadership");
         return Ok(false);
     }
-    let leader = member.status().leader;
+    let leader = member.leader();
     if leader != member.member_id() {
         tracing::warn!(
             "local-member-id" = member.member_id(),

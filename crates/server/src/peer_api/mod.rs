@@ -4,7 +4,7 @@
 //! member; the services for clients, [`crate::cluster_versions`] and [`crate::corruption`] stand on it.
 //! Each file has one endpoint, with the code that answers and the code that asks. Answers are the same as
 //! etcd's to the byte, since members of both kinds ask each other. Whatever waits runs as a task, not on a
-//! connection's worker thread or on the member's loop.
+//! connection's worker thread or on the replica's loop.
 //! Source: etcd's etcdhttp, leasehttp, and cluster_util.go.
 
 pub(crate) mod forward;

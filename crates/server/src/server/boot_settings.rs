@@ -16,6 +16,9 @@ const MAX_PROPOSAL_BYTES: usize = 256 * 1024 * 1024;
 /// Applied bytes that make a commit to the database due, however few the writes are.
 const COMMIT_BYTES_MAX: usize = 256 * 1024 * 1024;
 
+/// Most bytes of applied entries that stay in memory for slow followers.
+const CATCH_UP_BYTES_MAX: u64 = 128 * 1024 * 1024;
+
 /// Time between two checkpoints of the remaining TTLs of leases, as in etcd.
 const LEASE_CHECKPOINT_INTERVAL_MS: u64 = 5 * 60 * 1000;
 
@@ -45,6 +48,7 @@ pub(crate) fn boot_settings(config: &Config, start_ms: u64) -> Boot {
             advance_first_election: config.initial_election_tick_advance,
             snapshot_count: or(config.snapshot_count, 10_000),
             snapshot_catch_up: config.snapshot_catchup_entries,
+            snapshot_catch_up_bytes: CATCH_UP_BYTES_MAX,
             max_apply_gap,
             max_apply_gap_of_revocations: match config.feature_gates.is_on(Gate::PriorityRequest) {
                 true => 2 * max_apply_gap,

@@ -8,7 +8,7 @@ use crate::peer_api::join::{Flags, JoinError, check_new, join};
 use crate::peer_api::{PeerClient, Timings};
 use quorate_go::peer_urls::resolve_until;
 use quorate_go::url::Url;
-use quorate_node::Member;
+use quorate_node::Replica;
 use quorate_node::boot::Join;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -58,7 +58,7 @@ pub fn check_data<T>(
     runtime: &Runtime,
     client: &Arc<dyn PeerClient>,
     config: &Config,
-    member: &Member<T>,
+    member: &Replica<T>,
 ) -> Result<(), InitialError> {
     if !config.feature_gates.is_on(Gate::InitialCorruptCheck) {
         return Ok(());

@@ -5,6 +5,7 @@ mod bootstrap;
 mod data_dir;
 mod defragment;
 mod error;
+mod events;
 mod listeners;
 mod ports;
 mod process;
@@ -19,47 +20,47 @@ use crate::auto_compaction::AutoCompaction;
 use crate::cluster_versions;
 use crate::config::Config;
 use crate::corruption;
-use crate::driver::Started;
+use crate::driver::{Event, Started};
 use crate::logging::list;
 use crate::peer_api::Peers;
 use crate::services::{Limits, Services};
 use crate::transport::{HELD_BYTES_MAX, Transport};
 use error::system;
+use events::Events;
 use ports::Ports;
 use quorate_node::ETCD_VERSION;
 use start::{Listeners, Running, start_member};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Time between two looks at what may end the server or its start.
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+/// Time between two checks for answers that have stalled.
+const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long calls that are under way may take to end before a stop.
 const CALLS_GRACE: Duration = Duration::from_secs(2);
 
-/// The names of signals that ask the process to end.
-type Signals = Receiver<&'static str>;
-
 /// Runs a server until a signal or a failure.
 pub fn run(config: &Config) -> Result<(), ServerError> {
     settings_log::log_flags(config);
-    let signals = process::listen_for_signals().map_err(system("handle signals"))?;
-    let (sender, outcome) = channel();
-    let config_of_start = config.clone();
-    thread::Builder::new()
+    let mut events = Events::new();
+    process::listen_for_signals(events.sender()).map_err(system("handle signals"))?;
+    let (config_of_start, sender) = (config.clone(), events.sender());
+    let start = thread::Builder::new()
         .name("start".into())
         .spawn(move || {
+            let running = start_member(&config_of_start, sender.clone());
             // The receiver is gone if a signal ended the server meanwhile.
-            let _unheard = sender.send(start_member(&config_of_start));
+            let _unheard = sender.send(Event::StepEnded);
+            running
         })
         .map_err(system("start a thread"))?;
     // A signal ends the process in the middle of the start: the next start finds what a kill
     // leaves.
-    let Some(running) = wait_for(&outcome, None, &signals)? else {
+    if !events.wait_for_start() {
         return Ok(());
-    };
+    }
+    let running = start.join().expect("the thread has reported its end");
     let Running {
         started,
         peers,
@@ -67,8 +68,8 @@ pub fn run(config: &Config) -> Result<(), ServerError> {
         client_tls,
         background,
     } = running?;
-    let outcome = serve(config, &started, &peers, listeners, client_tls, &signals);
-    let outcome = stop::stop(started, config, outcome);
+    let outcome = serve(config, &started, &peers, listeners, client_tls, &mut events);
+    let outcome = stop::stop(started, config, outcome, &mut events);
     // Without waiting: a name server that does not answer may hold up a look-up for minutes.
     background.shutdown_background();
     outcome
@@ -80,7 +81,7 @@ fn serve(
     peers: &Peers,
     listeners: Listeners,
     tls: Option<Arc<Handshakes>>,
-    signals: &Signals,
+    events: &mut Events,
 ) -> Result<(), ServerError> {
     let member = &started.handle;
     tracing::info!(
@@ -105,11 +106,11 @@ fn serve(
     ports.open_for_metrics(listeners.metrics)?;
 
     // No client is let in before a leader has applied its first entry.
-    if wait_for(&started.ready, Some(started), signals)?.is_none() {
+    if !events.wait(Duration::MAX)? {
         return Ok(());
     }
-    if let Some(done) = defragment::defragment_at_start(config, member)
-        && wait_for(&done, Some(started), signals)?.is_none()
+    if defragment::defragment_at_start(config, member, events.sender())
+        && !events.wait(Duration::MAX)?
     {
         return Ok(());
     }
@@ -121,7 +122,7 @@ fn serve(
     process::notify_systemd();
 
     let auto_compaction = AutoCompaction::of(config, member);
-    let outcome = serve_until_end(started, signals, &services, auto_compaction);
+    let outcome = serve_until_end(events, &services, auto_compaction);
     if outcome.is_ok() {
         stop::transfer_leadership(started, config);
     }
@@ -134,62 +135,20 @@ fn serve(
     outcome
 }
 
-/// Waits for what another thread sends, or for a signal: then there is nothing.
-fn wait_for<T>(
-    receiver: &Receiver<T>,
-    member: Option<&Started>,
-    signals: &Signals,
-) -> Result<Option<T>, ServerError> {
-    loop {
-        if let Some(error) = member.and_then(|member| member.failed.try_recv().ok()) {
-            return Err(error.into());
-        }
-        if let Ok(signal) = signals.try_recv() {
-            log_signal(signal);
-            return Ok(None);
-        }
-        match receiver.recv_timeout(LOOK_INTERVAL) {
-            Ok(received) => return Ok(Some(received)),
-            Err(RecvTimeoutError::Timeout) => {}
-            Err(RecvTimeoutError::Disconnected) => {
-                let failed = member.and_then(|member| member.failed.recv().ok());
-                return Err(match failed {
-                    Some(error) => error.into(),
-                    None => ServerError::NotReady("the member ended while it started"),
-                });
-            }
-        }
-    }
-}
-
 /// Does what is due every now and then, until a signal or a failure.
 fn serve_until_end(
-    started: &Started,
-    signals: &Signals,
+    events: &mut Events,
     services: &Services,
     mut compaction: Option<AutoCompaction>,
 ) -> Result<(), ServerError> {
     loop {
         services.look_at_clock(Instant::now());
-        if let Some(compaction) = &mut compaction {
+        let pause = compaction.as_mut().map_or(Duration::MAX, |compaction| {
             compaction.step();
-        }
-        match signals.recv_timeout(LOOK_INTERVAL) {
-            Ok(signal) => {
-                log_signal(signal);
-                return Ok(());
-            }
-            Err(RecvTimeoutError::Timeout) => {}
-            Err(RecvTimeoutError::Disconnected) => {
-                return Err(ServerError::NotReady("the signal thread ended"));
-            }
-        }
-        if let Ok(error) = started.failed.try_recv() {
-            return Err(error.into());
+            compaction.pause()
+        });
+        if !events.wait(pause.min(STALL_CHECK_INTERVAL))? {
+            return Ok(());
         }
     }
-}
-
-fn log_signal(signal: &str) {
-    tracing::info!("signal" = signal, "received signal; shutting down");
 }

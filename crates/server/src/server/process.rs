@@ -1,15 +1,15 @@
 //! The process among others: signals that end it, open files, processors, and systemd.
 
+use crate::driver::Event;
 use crate::transport;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::io;
-use std::sync::mpsc::{Receiver, channel};
+use std::sync::mpsc::Sender;
 use std::thread;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Handles SIGTERM and SIGINT from now on, and sends the name of each that comes.
-pub fn listen_for_signals() -> io::Result<Receiver<&'static str>> {
-    let (sender, receiver) = channel();
+pub fn listen_for_signals(events: Sender<Event>) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
@@ -29,13 +29,13 @@ pub fn listen_for_signals() -> io::Result<Receiver<&'static str>> {
                         _ = terminate.recv() => "terminated",
                         _ = interrupt.recv() => "interrupt",
                     };
-                    if sender.send(name).is_err() {
+                    if events.send(Event::Signal(name)).is_err() {
                         return;
                     }
                 }
             });
         })?;
-    Ok(receiver)
+    Ok(())
 }
 
 /// Raises the limit of open files to the highest that the system allows, as every program in Go

@@ -8,7 +8,7 @@ use super::listeners::{Bound, bind_each, bind_shared};
 use super::process::{processors, raise_descriptor_limit};
 use super::settings_log::log_settings;
 use crate::config::{Config, Gate};
-use crate::driver::{self, MeasuredDisk, Started};
+use crate::driver::{self, Event, MeasuredDisk, Started};
 use crate::logging::list;
 use crate::metrics::METRICS;
 use crate::peer_api::peer_client::{ANSWER_BYTES_MAX, REQUESTS_MAX};
@@ -23,6 +23,7 @@ use quorate_node::disk::real::RealDisk;
 use std::fmt::Display;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::mpsc::Sender;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::runtime::Runtime;
 
@@ -52,7 +53,7 @@ pub struct Listeners {
     pub metrics: Vec<Bound>,
 }
 
-pub fn start_member(config: &Config) -> Result<Running, ServerError> {
+pub fn start_member(config: &Config, events: Sender<Event>) -> Result<Running, ServerError> {
     let start_ms = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .map_or(0, |since| since.as_millis() as u64);
@@ -107,7 +108,7 @@ pub fn start_member(config: &Config) -> Result<Running, ServerError> {
     let driver_settings = driver::Settings {
         read_threads: processors(),
         start_ms,
-        data_dir: config.data_dir.display().to_string(),
+        events,
         slow_apply: config.warning_apply_duration,
         directories: boot_settings.directories.clone(),
         disk: disk.clone(),
@@ -205,7 +206,7 @@ fn boot_member(
         );
     }
     if initialized {
-        check_data(others.runtime, &others.client, config, &booted.member)?;
+        check_data(others.runtime, &others.client, config, &booted.replica)?;
     }
     Ok(booted)
 }

@@ -5,11 +5,12 @@
 //! cluster ends with exit code 0, as in etcd.
 
 use super::error::ServerError;
+use super::events::Events;
 use crate::config::Config;
 use crate::driver::Started;
 use quorate_go::duration;
 use quorate_node::Reply;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 /// The longest time that the last commit to the database may take.
@@ -19,7 +20,7 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 pub fn transfer_leadership(started: &Started, config: &Config) {
     let member = &started.handle;
     let (began, own) = (Instant::now(), format!("{:x}", member.member_id()));
-    let leader = member.status().leader;
+    let leader = member.leader();
     if leader != member.member_id() {
         tracing::info!(
             "local-member-id" = own,
@@ -51,7 +52,7 @@ pub fn transfer_leadership(started: &Started, config: &Config) {
         Ok(Reply::Ready | Reply::Outcome(Ok(_))) => tracing::info!(
             "local-member-id" = own.as_str(),
             "old-leader-member-id" = own.as_str(),
-            "new-leader-member-id" = format!("{:x}", member.status().leader),
+            "new-leader-member-id" = format!("{:x}", member.leader()),
             "took" = %duration::format(began.elapsed()),
             "leadership transfer finished"
         ),
@@ -74,15 +75,15 @@ pub fn stop(
     started: Started,
     config: &Config,
     outcome: Result<(), ServerError>,
+    events: &mut Events,
 ) -> Result<(), ServerError> {
     let stopped = outcome.and_then(|()| {
-        let (sender, committed) = channel();
-        started.handle.stop(sender);
-        last_commit(committed.recv_timeout(COMMIT_TIMEOUT), &started.failed)
+        started.handle.stop();
+        events.wait_for_stop(COMMIT_TIMEOUT)
     });
     match stopped {
-        Ok(LastCommit::Done) => {}
-        Ok(LastCommit::TimedOut) => {
+        Ok(true) => {}
+        Ok(false) => {
             tracing::warn!(
                 "the last commit to the database took too long; the next start applies its entries \
                  from the log"
@@ -115,7 +116,6 @@ pub fn stop(
         handle,
         threads,
         peers,
-        ..
     } = started;
     peers.stop();
     drop(handle);
@@ -130,51 +130,4 @@ pub fn stop(
         "closed etcd server"
     );
     Ok(())
-}
-
-/// What became of the last commit to the database.
-#[derive(Debug)]
-enum LastCommit {
-    Done,
-    TimedOut,
-}
-
-/// `committed` is what the member answered when it was asked to stop. Without an answer it has
-/// failed, perhaps before it was asked, and its error ends the server.
-fn last_commit(
-    committed: Result<(), RecvTimeoutError>,
-    failed: &Receiver<quorate_node::Error>,
-) -> Result<LastCommit, ServerError> {
-    match committed {
-        Ok(()) => Ok(LastCommit::Done),
-        Err(RecvTimeoutError::Timeout) => Ok(LastCommit::TimedOut),
-        Err(RecvTimeoutError::Disconnected) => Err(match failed.try_recv() {
-            Ok(error) => error.into(),
-            Err(_) => ServerError::NotReady("the member ended"),
-        }),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use quorate_node::Error;
-
-    #[test]
-    fn a_member_that_failed_just_before_the_stop_ends_the_server_with_its_error() {
-        let (sender, failed) = channel();
-        sender.send(Error::Removed).unwrap();
-        let outcome = last_commit(Err(RecvTimeoutError::Disconnected), &failed);
-        assert!(matches!(outcome, Err(ServerError::Member(Error::Removed))));
-    }
-
-    #[test]
-    fn a_commit_that_takes_too_long_is_no_failure() {
-        let (_sender, failed) = channel();
-        assert!(matches!(
-            last_commit(Err(RecvTimeoutError::Timeout), &failed),
-            Ok(LastCommit::TimedOut)
-        ));
-        assert!(matches!(last_commit(Ok(()), &failed), Ok(LastCommit::Done)));
-    }
 }

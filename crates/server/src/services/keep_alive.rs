@@ -21,7 +21,7 @@ use bytes::Bytes;
 use quorate_api::Error;
 use quorate_api::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, ResponseHeader};
 use quorate_failpoints::fail_point;
-use quorate_node::{Member, Revocation};
+use quorate_node::{Replica, Revocation};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -98,7 +98,7 @@ impl StreamHandler for KeepAlive {
             _unanswered: unanswered.expect("nothing comes after the client has closed its side"),
         };
         fail_point!("beforeCheckpointInLeaseRenew");
-        let question = Box::new(move |member: &mut Member<Waiter>, batch: &mut WakeBatch| {
+        let question = Box::new(move |member: &mut Replica<Waiter>, batch: &mut WakeBatch| {
             stream.renew(renewal, member, batch);
         });
         Ok(handle.ask(question)?)
@@ -120,8 +120,8 @@ impl Stream {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs on the member's loop.
-    fn renew(self, renewal: Renewal, member: &mut Member<Waiter>, batch: &mut WakeBatch) {
+    /// Runs on the replica's loop.
+    fn renew(self, renewal: Renewal, member: &mut Replica<Waiter>, batch: &mut WakeBatch) {
         let at_once = !self.queue().running
             && member.lessor().is_primary()
             && is_ticking(&self.reader.member, member)

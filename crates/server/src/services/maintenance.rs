@@ -27,9 +27,9 @@ impl Services {
 
     pub(super) fn status(&self, call: &Call) -> Result<Reply, Status> {
         let _checked: StatusRequest = decode(call.message())?;
-        let (status, view) = (self.member.status(), self.member.view());
+        let ((consensus, replica), view) = (self.member.status(), self.member.view());
         let mut errors = Vec::new();
-        if status.leader == 0 {
+        if consensus.leader == 0 {
             errors.push(Error::NoLeader.text().to_owned());
         }
         for alarm in view.alarms.of_kind(AlarmType::None as i32) {
@@ -44,13 +44,13 @@ impl Services {
             header: Some(self.header(view.revision)),
             version: ETCD_VERSION.to_owned(),
             db_size: view.sizes.total,
-            leader: status.leader,
-            raft_index: status.committed,
-            raft_term: status.term,
-            raft_applied_index: status.applied,
+            leader: consensus.leader,
+            raft_index: consensus.committed,
+            raft_term: consensus.term,
+            raft_applied_index: replica.applied,
             errors,
             db_size_in_use: view.sizes.in_use,
-            is_learner: status.is_learner,
+            is_learner: replica.is_learner,
             storage_version: storage_version_of(&view).map_or_else(String::new, |v| v.to_string()),
             db_size_quota: match self.limits.quota_bytes {
                 0 => DEFAULT_QUOTA_BYTES,
@@ -106,7 +106,7 @@ impl Services {
     pub(super) fn move_leader(&self, call: &Call) -> Result<Reply, Status> {
         let MoveLeaderRequest { target_id } = decode(call.message())?;
         let (own, view) = (self.member.member_id(), self.member.view());
-        if self.member.status().leader != own {
+        if self.member.leader() != own {
             return Err(Error::NotLeader.into());
         }
         if view
@@ -139,9 +139,7 @@ impl Services {
             };
             caller.respond_in(answer, batch);
         }));
-        self.member.ask(Box::new(move |member, _| {
-            member.transfer_leader(target_id, waiter);
-        }))?;
+        self.member.transfer_leader(target_id, waiter)?;
         Ok(Reply::Later)
     }
 }

@@ -181,7 +181,7 @@ impl Services {
     }
 
     fn check_leader(&self, call: &Call) -> Result<(), Status> {
-        if requires_leader(call) && self.member.status().leader == 0 {
+        if requires_leader(call) && self.member.leader() == 0 {
             return Err(Error::NoLeader.into());
         }
         Ok(())
@@ -189,7 +189,7 @@ impl Services {
 
     /// Refuses calls to a learner but Status, Snapshot and serializable reads.
     fn check_learner(&self, call: &Call) -> Result<(), Status> {
-        if !self.member.status().is_learner {
+        if !self.member.is_learner() {
             return Ok(());
         }
         let is_served = match method_of(call) {

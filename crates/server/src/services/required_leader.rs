@@ -66,7 +66,7 @@ impl Services {
         tasks.push(self.peers.runtime.spawn(async move {
             loop {
                 tokio::time::sleep(election_timeout).await;
-                let has_leader = services.member.status().leader != 0;
+                let has_leader = services.member.leader() != 0;
                 services.leader_streams.look(has_leader);
             }
         }));

@@ -1,7 +1,7 @@
 //! A member for tests: the only one of its cluster, on a disk in memory.
 
 use crate::config::Config;
-use crate::driver::{Handle, Settings, Started, start};
+use crate::driver::{Event, Handle, Settings, Started, start};
 use crate::peer_api::peer_client::{Answered, PeerClient};
 use crate::peer_api::{Peers, Timings};
 use crate::peers::{self, Transport};
@@ -9,15 +9,17 @@ use crate::server::boot_settings::boot_settings;
 use crate::transport::{HttpReply, HttpRequest, HttpResponse};
 use bytes::Bytes;
 use http::{Method, Request, StatusCode};
-use quorate_node::boot::boot;
+use quorate_node::boot::{Boot, boot};
 use quorate_node::disk::Disk;
 use quorate_node::disk::faulty::FaultyDisk;
+use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::runtime::Runtime;
 
 pub struct TestMember {
     pub started: Started,
+    pub events: Receiver<Event>,
     /// The member has no peers, but its services ask for them.
     pub peers: Peers,
     /// Runs tasks only while a test waits for something.
@@ -66,13 +68,17 @@ async fn settled(member: &Handle) {
 impl TestMember {
     /// `slow_apply` is `--warning-apply-duration`.
     pub fn start(config: &Config, slow_apply: Duration) -> TestMember {
+        TestMember::boot(boot_settings(config, 1), slow_apply)
+    }
+
+    pub fn boot(boot_settings: Boot, slow_apply: Duration) -> TestMember {
         let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
         let disk: Arc<dyn Disk> = Arc::new(FaultyDisk::new(1));
-        let boot_settings = boot_settings(config, 1);
+        let (sender, events) = channel();
         let settings = Settings {
             read_threads: 1,
             start_ms: 1,
-            data_dir: "/m".into(),
+            events: sender,
             slow_apply,
             directories: boot_settings.directories.clone(),
             disk: disk.clone(),
@@ -96,7 +102,7 @@ impl TestMember {
             Transport::start(settings, host, Arc::new(Closed), Vec::new())
         })
         .unwrap();
-        started.ready.recv().unwrap();
+        assert!(matches!(events.recv(), Ok(Event::Ready)));
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
@@ -111,6 +117,7 @@ impl TestMember {
         let peers = Peers::new(member, Arc::new(Nobody), runtime.handle().clone(), timings);
         TestMember {
             started,
+            events,
             peers,
             runtime,
             turn,

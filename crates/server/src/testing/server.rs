@@ -13,7 +13,7 @@ use prost::Message;
 use quorate_api::Method;
 use quorate_api::etcdserverpb::{PutRequest, RangeRequest};
 use std::future::{Future, poll_fn};
-use std::sync::Arc;
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 use tokio::runtime::Runtime;
 
@@ -23,6 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub struct TestServer {
     pub services: Arc<Services>,
     pub runtime: Runtime,
+    _turn: MutexGuard<'static, ()>,
 }
 
 /// The client's side of a streaming call.
@@ -57,10 +58,14 @@ pub fn all_keys() -> RangeRequest {
 
 impl TestServer {
     pub fn start(config: &Config) -> TestServer {
-        let lone = TestMember::start(config, Duration::from_secs(3600));
+        TestServer::of(TestMember::start(config, Duration::from_secs(3600)), config)
+    }
+
+    pub fn of(lone: TestMember, config: &Config) -> TestServer {
         TestServer {
             services: Arc::new(Services::new(lone.peers, Limits::of(config))),
             runtime: lone.runtime,
+            _turn: lone.turn,
         }
     }
 

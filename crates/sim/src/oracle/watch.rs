@@ -101,7 +101,9 @@ impl Watched {
                 Told::Events(events) => {
                     let mut expected = wanted(next);
                     for event in events {
-                        let expected = expected.next();
+                        let expected = expected.find(|next| {
+                            self.same(event, next, model) || !may_be_compacted(next, model)
+                        });
                         ensure!(
                             expected.is_some_and(|expected| self.same(event, expected, model)),
                             NAME,
@@ -141,4 +143,11 @@ impl Watched {
         };
         before && now && told.revision == expected.revision && told.key == expected.key
     }
+}
+
+/// A compaction at a revision keeps only the last change of each key in that revision, as in etcd.
+fn may_be_compacted(event: &Event, model: &Model) -> bool {
+    let mut changes = model.events().iter();
+    let last = changes.rfind(|other| other.revision == event.revision && other.key == event.key);
+    event.revision <= model.compacted() && last != Some(event)
 }

@@ -1,6 +1,7 @@
 //! Members that were away: what is kept of the log for them, and the databases that they get instead.
 
 use super::members::{Cluster, Node, TICK_MS};
+use quorate_node::consensus::Input;
 
 #[test]
 fn who_was_away_too_long_gets_a_database() {
@@ -37,7 +38,7 @@ fn a_leader_that_never_ends_applying_lets_go_of_old_entries() {
     let slow = *cluster.nodes.keys().find(|id| **id != leader).unwrap();
     cluster.away.push(slow);
     // Each commit lets it apply three more.
-    cluster.nodes.get_mut(&leader).unwrap().commit_ms = TICK_MS;
+    cluster.node(leader).commit_ms = TICK_MS;
     let put = |cluster: &mut Cluster| {
         cluster.put(leader, "k", &"v".repeat(4_000));
     };
@@ -45,8 +46,10 @@ fn a_leader_that_never_ends_applying_lets_go_of_old_entries() {
     for _ in 0..100 {
         (0..3).for_each(|_| put(&mut cluster));
         cluster.ticks(1);
-        let status = cluster.nodes[&leader].member.status();
-        assert!(status.applied < status.committed, "some wait at any time");
+        assert!(
+            cluster.nodes[&leader].member.apply_gap() > 0,
+            "some wait at any time"
+        );
     }
     cluster.away.clear();
     cluster.ticks(30);
@@ -72,7 +75,7 @@ fn a_member_gets_one_database_at_a_time_however_long_it_takes() {
     // Raft forgets with each change of leaders what is on its way.
     for to in [other, leader] {
         let from = cluster.nodes.get_mut(&cluster.leader().unwrap()).unwrap();
-        from.member.transfer_leader(to, 1);
+        from.member.consensus.transfer_leader(to, 1);
         cluster.ticks(30);
         assert_eq!(cluster.leader(), Some(to));
         for i in 0..300 {
@@ -88,10 +91,12 @@ fn a_member_gets_one_database_at_a_time_however_long_it_takes() {
 
     for (message, database) in on_their_way {
         let from = message.from;
-        let receiver = cluster.nodes.get_mut(&slow).unwrap();
+        let receiver = cluster.node(slow);
         receiver.receive(message, Some(database));
-        let sender = cluster.nodes.get_mut(&from).unwrap();
-        sender.member.report_snapshot(slow, true);
+        let sender = cluster.node(from);
+        sender
+            .member
+            .tell_consensus(Input::SnapshotSent(slow, true));
         cluster.ticks(30);
     }
     cluster.assert_equal();
@@ -169,23 +174,41 @@ fn a_database_that_is_taken_over_ends_the_wait_for_a_commit() {
     let database_comes = |cluster: &mut Cluster| {
         let mut sent = Vec::new();
         for node in cluster.nodes.values_mut() {
-            node.member.set_now(node.member.now_ms() + TICK_MS);
-            node.member.tick();
+            node.member.pass(TICK_MS);
             sent.extend(node.step());
         }
         let is_there = sent.iter().any(|(_, database)| database.is_some());
         for (message, database) in sent {
-            let to = cluster.nodes.get_mut(&message.to).unwrap();
+            let to = cluster.node(message.to);
             to.receive(message, database);
         }
         is_there
     };
     while !database_comes(&mut cluster) {}
     let token = 1 << 50;
-    let node = cluster.nodes.get_mut(&slow).unwrap();
+    let node = cluster.node(slow);
     node.member.commit_now(token);
     assert!(!node.member.is_committed());
     cluster.settle();
     assert_eq!(cluster.nodes[&slow].adopted, 1);
     assert_eq!(cluster.nodes[&slow].replies.get(&token), Some(&Ok(())));
+}
+
+#[test]
+fn entries_for_slow_followers_are_bounded_in_bytes() {
+    for (kept_bytes, databases) in [(150_000, 0), (50_000, 1)] {
+        let mut cluster = Cluster::with(&["a", "b", "c"], |settings| {
+            settings.member.snapshot_catch_up = 5_000;
+            settings.member.snapshot_catch_up_bytes = kept_bytes;
+        });
+        let leader = cluster.leader().unwrap();
+        let slow = cluster.others(leader)[0];
+        cluster.away.push(slow);
+        for _ in 0..100 {
+            cluster.put(leader, "k", &"v".repeat(1_000));
+        }
+        cluster.away.clear();
+        cluster.assert_equal();
+        assert_eq!(cluster.nodes[&slow].adopted, databases);
+    }
 }

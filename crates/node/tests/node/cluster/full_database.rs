@@ -38,7 +38,7 @@ fn a_leader_that_has_no_space_to_apply_leaves_the_lead_to_one_that_has() {
         put(&mut cluster, full);
     }
     cluster.ticks(ENOUGH_TICKS);
-    let leader = cluster.nodes[&other].member.status().leader;
+    let leader = cluster.nodes[&other].member.consensus.status().leader;
     assert!(![0, full].contains(&leader), "{leader:x} leads");
     let token = put(&mut cluster, other);
     assert_eq!(cluster.nodes[&other].replies.get(&token), Some(&Ok(())));
@@ -62,8 +62,7 @@ fn a_follower_that_has_no_space_to_apply_keeps_a_bounded_number_of_entries() {
         put(&mut cluster, leader);
         cluster.ticks(1);
     }
-    let status = cluster.nodes[&full].member.status();
-    let waiting = (status.committed - status.applied) as usize;
+    let waiting = (cluster.nodes[&full].member.apply_gap()) as usize;
     assert!((1..=2 * CAP / VALUE).contains(&waiting), "{waiting} wait");
 
     set_full(&mut cluster, full, false);
@@ -87,12 +86,18 @@ fn a_leader_whose_followers_have_no_space_either_leads_until_one_of_them_has() {
     let leader = cluster.leader().expect("one of them leads");
     for _ in 0..5 * ENOUGH_TICKS {
         cluster.ticks(1);
-        assert_eq!(cluster.nodes[&leader].member.status().leader, leader);
+        assert_eq!(
+            cluster.nodes[&leader].member.consensus.status().leader,
+            leader
+        );
     }
     let other = *ids.iter().find(|id| **id != leader).unwrap();
     set_full(&mut cluster, other, false);
     cluster.ticks(3 * ENOUGH_TICKS);
-    assert_eq!(cluster.nodes[&leader].member.status().leader, other);
+    assert_eq!(
+        cluster.nodes[&leader].member.consensus.status().leader,
+        other
+    );
     for id in &ids {
         set_full(&mut cluster, *id, false);
     }

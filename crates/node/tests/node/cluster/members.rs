@@ -1,20 +1,21 @@
 //! Several members over a network without faults, in one thread.
 
 use crate::machine;
+use crate::member::Member;
 use prost::Message as _;
 use quorate_api::etcdserverpb::{InternalRaftRequest, PutRequest, RequestHeader};
 use quorate_disk::Disk;
 use quorate_disk::faulty::FaultyDisk;
-use quorate_node::boot::{Boot, boot};
+use quorate_node::boot::Boot;
+use quorate_node::consensus::Input;
 use quorate_node::raft::{Message, MessageKind};
-use quorate_node::store::commit::Frozen;
 use quorate_node::store::hash;
 use quorate_node::wal::snap;
 use quorate_node::{
-    CommitStage, LogDone, LogJob, LogStage, Member, MemberChange, PeerChange, Proposal,
-    ProposalKind, Received, Reply,
+    BackendResult, CommitJob, LogDone, LogJob, MemberChange, PeerChange, Proposal, ProposalKind,
+    Received, replica,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 pub const TICK_MS: u64 = 100;
@@ -48,42 +49,37 @@ pub struct Node {
     pub boot: Boot,
     pub disk: Arc<dyn Disk>,
     pub member: Member<u64>,
-    pub log: LogStage,
     pub log_disk: LogDisk,
     /// What waits for the next write to the log.
     pub log_jobs: Vec<LogJob>,
     /// When the last write to the log began.
     pub write_began_ms: u64,
-    pub commit: CommitStage,
     /// Whether the database's disk is full.
     pub database_is_full: bool,
     /// How long a commit takes.
     pub commit_ms: u64,
-    /// The commit that is under way, and when it began.
-    pub committing: Option<(Frozen, u64)>,
+    /// The jobs of the commit stage, and when each came.
+    pub commit_jobs: VecDeque<(CommitJob, u64)>,
     pub replies: BTreeMap<u64, Result<(), String>>,
     pub peers: BTreeMap<u64, Vec<String>>,
-    pub adopted: usize,
+    pub adopted: u64,
     /// Reads that entries have made, those of previous values among them.
     pub ranges: u64,
 }
 
 impl Node {
     pub fn start(settings: Boot, disk: Arc<dyn Disk>) -> Node {
-        let booted = boot(disk.clone(), settings.clone()).unwrap();
-        let index = booted.member.view().applied_index;
+        let member = Member::boot(disk.clone(), settings.clone()).unwrap();
         Node {
             boot: settings,
             disk,
-            member: booted.member,
-            log: booted.log,
+            member,
             log_disk: LogDisk::Works,
             log_jobs: Vec::new(),
             write_began_ms: 0,
-            commit: CommitStage::new(booted.db, index),
             database_is_full: false,
             commit_ms: 0,
-            committing: None,
+            commit_jobs: VecDeque::new(),
             replies: BTreeMap::new(),
             peers: BTreeMap::new(),
             adopted: 0,
@@ -97,64 +93,24 @@ impl Node {
 
     /// Steps the member and its stages; what goes to others, with the database where it has one.
     pub fn step(&mut self) -> Vec<(Message, Option<Vec<u8>>)> {
-        let effects = self.member.advance().unwrap();
-        self.member.view_is_out();
-        self.ranges += effects.applied.tally.operations.ranges;
-        if let Some(db) = effects.replaced_db {
-            self.adopted += 1;
-            self.commit = CommitStage::new(db, self.member.view().applied_index);
-            self.committing = None;
-            self.member.database_replaced();
+        let outputs = self.member.advance().unwrap();
+        self.ranges += outputs.ranges;
+        self.replies.extend(outputs.replies);
+        self.write_log(outputs.log);
+        self.run_commit_jobs(outputs.commit);
+        for job in outputs.work {
+            self.member.tell_replica(job.run().unwrap());
         }
-        self.log_jobs.extend(effects.log);
-        let now_ms = self.member.now_ms();
-        if !self.log.has_waiting() {
-            self.log_jobs.drain(..).for_each(|job| self.log.push(job));
-            self.write_began_ms = now_ms;
-        }
-        if self.log.has_waiting() {
-            let done = match self.log_disk {
-                LogDisk::Takes(ms) if now_ms < self.write_began_ms + ms => Vec::new(),
-                LogDisk::Works | LogDisk::Takes(_) => self.log.step().unwrap(),
-                LogDisk::Hangs => Vec::new(),
-                LogDisk::IsFull => vec![LogDone::Full("no space".into())],
-            };
-            for done in done {
-                self.member.log_done(done).unwrap();
-            }
-        }
-        for (token, reply) in effects.replies {
-            let outcome = match reply {
-                Reply::Outcome(Ok(_)) | Reply::Ready => Ok(()),
-                Reply::Outcome(Err(error)) | Reply::Failed(error) => Err(error.to_string()),
-            };
-            self.replies.insert(token, outcome);
-        }
-        if let Some(frozen) = effects.commit {
-            self.committing = Some((frozen, now_ms));
-        }
-        let is_done = |(_, began_ms): &mut (_, u64)| now_ms >= *began_ms + self.commit_ms;
-        if self.database_is_full && self.committing.is_some() {
-            self.member.commit_finds_no_space();
-        } else if let Some((frozen, _)) = self.committing.take_if(is_done) {
-            let committed = self.commit.commit(&frozen).unwrap().unwrap();
-            self.member.commit_done(committed);
-        }
-        if let Some(mut step) = effects.compaction {
-            let batch = step.planner.step(&step.view, step.rows).unwrap();
-            self.member.compaction_planned(step.planner, batch);
-        }
-        for change in effects.peers {
+        for change in outputs.peers {
             match change {
                 PeerChange::Set { id, peer_urls } => drop(self.peers.insert(id, peer_urls)),
                 PeerChange::Remove { id } => drop(self.peers.remove(&id)),
             }
         }
-        let mut sent: Vec<_> = effects.messages.into_iter().map(|m| (m, None)).collect();
-        for snapshot in effects.snapshots {
+        let mut sent: Vec<_> = outputs.messages.into_iter().map(|m| (m, None)).collect();
+        for snapshot in outputs.snapshots {
             let mut bytes = Vec::new();
             snapshot
-                .view
                 .file
                 .write_to(&mut |piece| {
                     bytes.extend_from_slice(piece);
@@ -166,10 +122,47 @@ impl Node {
         sent
     }
 
+    fn write_log(&mut self, jobs: Vec<LogJob>) {
+        self.log_jobs.extend(jobs);
+        let (now_ms, log) = (self.member.now_ms(), &mut self.member.log);
+        if !log.has_waiting() {
+            self.log_jobs.drain(..).for_each(|job| log.push(job));
+            self.write_began_ms = now_ms;
+        }
+        let done = match self.log_disk {
+            _ if !log.has_waiting() => return,
+            LogDisk::Takes(ms) if now_ms < self.write_began_ms + ms => return,
+            LogDisk::Hangs => return,
+            LogDisk::Works | LogDisk::Takes(_) => log.step().unwrap(),
+            LogDisk::IsFull => vec![LogDone::Full("no space".into())],
+        };
+        self.member.tell_consensus(Input::LogDone(done));
+    }
+
+    fn run_commit_jobs(&mut self, jobs: Vec<CommitJob>) {
+        let now_ms = self.member.now_ms();
+        self.commit_jobs
+            .extend(jobs.into_iter().map(|job| (job, now_ms)));
+        while let Some((job, _)) = self
+            .commit_jobs
+            .pop_front_if(|(_, at_ms)| now_ms >= *at_ms + self.commit_ms)
+        {
+            self.adopted += u64::from(matches!(job, CommitJob::Replace { .. }));
+            match job {
+                CommitJob::Commit(frozen) if self.database_is_full => {
+                    let (epoch, result) = (self.adopted, BackendResult::NoSpace(Box::new(frozen)));
+                    self.member
+                        .tell_replica(replica::Input::Backend { epoch, result });
+                }
+                job => self.member.run_commit_job(job).unwrap(),
+            }
+        }
+    }
+
     pub fn receive(&mut self, message: Message, database: Option<Vec<u8>>) {
         let Some(bytes) = database else {
             assert_ne!(message.kind, MessageKind::Snap);
-            return self.member.step(message).unwrap();
+            return self.member.receive(message);
         };
         let index = message.snapshot.as_ref().unwrap().metadata.index;
         let dir = self.boot.directories.snap();
@@ -185,7 +178,10 @@ impl Node {
         snap::publish_database(&*self.disk, &dir, index).unwrap();
         let directories = &self.boot.directories;
         let received = Received::open(&self.disk, directories, index, self.boot.store).unwrap();
-        self.member.step_snapshot(message, received).unwrap();
+        self.member
+            .consensus
+            .step_snapshot(message, received)
+            .unwrap();
     }
 }
 
@@ -232,6 +228,19 @@ impl Cluster {
         cluster
     }
 
+    pub fn node(&mut self, id: u64) -> &mut Node {
+        self.nodes.get_mut(&id).expect("it is a member")
+    }
+
+    /// The members besides this one.
+    pub fn others(&self, than: u64) -> Vec<u64> {
+        self.nodes
+            .keys()
+            .copied()
+            .filter(|id| *id != than)
+            .collect()
+    }
+
     pub fn add(&mut self, node: Node) {
         self.nodes.insert(node.id(), node);
     }
@@ -267,7 +276,7 @@ impl Cluster {
                     node.receive(message, database);
                 }
                 if is_snapshot && let Some(node) = self.nodes.get_mut(&from) {
-                    node.member.report_snapshot(to, !cut);
+                    node.member.tell_consensus(Input::SnapshotSent(to, !cut));
                 }
             }
         }
@@ -278,13 +287,13 @@ impl Cluster {
         for _ in 0..count {
             let ids: Vec<u64> = self.nodes.keys().copied().collect();
             for node in self.nodes.values_mut() {
-                node.member.set_now(node.member.now_ms() + TICK_MS);
+                node.member.pass(TICK_MS);
                 for id in &ids {
                     if *id != node.id() {
-                        node.member.peer_active(*id, !self.away.contains(id));
+                        node.member
+                            .tell_consensus(Input::PeerActive(*id, !self.away.contains(id)));
                     }
                 }
-                node.member.tick();
             }
             self.settle();
         }
@@ -292,7 +301,7 @@ impl Cluster {
 
     pub fn leader(&self) -> Option<u64> {
         let mut leaders = self.nodes.values().filter(|node| {
-            let leads = node.member.status().leader == node.id();
+            let leads = node.member.consensus.status().leader == node.id();
             leads && !self.away.contains(&node.id())
         });
         let leader = leaders.next()?.id();

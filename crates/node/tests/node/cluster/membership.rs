@@ -9,7 +9,10 @@ use std::sync::Arc;
 
 #[test]
 fn a_member_joins_as_a_learner_votes_and_leaves() {
-    let mut cluster = Cluster::new(&["a"]);
+    let mut cluster = Cluster::with(&["a"], |settings| {
+        // A member without others keeps no entries all the same.
+        settings.member.snapshot_catch_up = 5_000;
+    });
     let first = cluster.leader().unwrap();
     for i in 0..300 {
         cluster.put(first, &format!("k{i}"), "v");
@@ -42,8 +45,8 @@ fn a_member_joins_as_a_learner_votes_and_leaves() {
     cluster.assert_equal();
 
     let token = 1 << 50;
-    let leader = cluster.nodes.get_mut(&first).unwrap();
-    leader.member.transfer_leader(0xb, token);
+    let leader = cluster.node(first);
+    leader.member.consensus.transfer_leader(0xb, token);
     cluster.ticks(2);
     assert_eq!(cluster.nodes[&first].replies[&token], Ok(()));
     assert_eq!(cluster.leader(), Some(0xb));
@@ -119,16 +122,16 @@ fn a_removal_that_nobody_has_applied_ends_no_cluster_that_is_made_anew() {
         .find(|id| ![leader, survivor].contains(id));
     cluster.nodes.remove(&third.copied().unwrap());
     // The survivor writes the removal, and its answer, which would commit it, is lost.
-    let node = cluster.nodes.get_mut(&leader).unwrap();
+    let node = cluster.node(leader);
     node.member
         .change_membership(&MemberChange::Remove(survivor), 1);
     for (message, database) in node.step() {
         if message.to == survivor {
-            let node = cluster.nodes.get_mut(&survivor).unwrap();
+            let node = cluster.node(survivor);
             node.receive(message, database);
         }
     }
-    let node = cluster.nodes.get_mut(&survivor).unwrap();
+    let node = cluster.node(survivor);
     (0..4).for_each(|_| drop(node.step()));
     let node = cluster.nodes.remove(&survivor).unwrap();
     cluster.nodes.clear();

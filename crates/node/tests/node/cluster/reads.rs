@@ -13,12 +13,7 @@ fn a_read_at_a_follower_covers_what_was_acknowledged() {
     let leader = cluster.leader().unwrap();
     let follower = *cluster.nodes.keys().find(|id| **id != leader).unwrap();
     cluster.put(leader, "k", "v");
-    cluster
-        .nodes
-        .get_mut(&follower)
-        .unwrap()
-        .member
-        .read_index(1);
+    cluster.node(follower).member.read_index(1);
     cluster.settle();
     let node = &cluster.nodes[&follower];
     assert_eq!(node.replies[&1], Ok(()));
@@ -26,12 +21,7 @@ fn a_read_at_a_follower_covers_what_was_acknowledged() {
 
     // Cut off, it answers nothing.
     cluster.away.push(follower);
-    cluster
-        .nodes
-        .get_mut(&follower)
-        .unwrap()
-        .member
-        .read_index(2);
+    cluster.node(follower).member.read_index(2);
     cluster.ticks(40);
     assert!(!cluster.nodes[&follower].replies.contains_key(&2));
     cluster.ticks(40);
@@ -48,7 +38,7 @@ fn reads_that_come_during_a_round_share_the_next() {
     let follower = *cluster.nodes.keys().find(|id| **id != leader).unwrap();
     let mut rounds = 0;
     let mut questions = |cluster: &mut Cluster, reads: std::ops::Range<u64>| {
-        let node = cluster.nodes.get_mut(&follower).unwrap();
+        let node = cluster.node(follower);
         for token in reads {
             node.member.read_index(token);
         }
@@ -62,7 +52,7 @@ fn reads_that_come_during_a_round_share_the_next() {
     assert!(questions(&mut cluster, 4..6).is_empty());
     assert!(questions(&mut cluster, 6..9).is_empty());
     for (message, database) in first {
-        let leader = cluster.nodes.get_mut(&leader).unwrap();
+        let leader = cluster.node(leader);
         leader.receive(message, database);
     }
     cluster.settle();
@@ -77,18 +67,17 @@ fn a_read_ends_however_slow_the_links_are() {
     let mut cluster = Cluster::new(&["a", "b", "c"]);
     let leader = cluster.leader().unwrap();
     let follower = *cluster.nodes.keys().find(|id| **id != leader).unwrap();
-    let reader = &mut cluster.nodes.get_mut(&follower).unwrap().member;
+    let reader = &mut cluster.node(follower).member;
     reader.read_index(1);
     let mut under_way = VecDeque::new();
     for tick in 0..6 * DELAY_TICKS {
         while let Some((_, message)) = under_way.pop_front_if(|(due, _)| *due <= tick) {
             let message: Message = message;
-            let to = cluster.nodes.get_mut(&message.to).unwrap();
+            let to = cluster.node(message.to);
             to.receive(message, None);
         }
         for node in cluster.nodes.values_mut() {
-            node.member.set_now(node.member.now_ms() + TICK_MS);
-            node.member.tick();
+            node.member.pass(TICK_MS);
             let sent = node.step().into_iter().chain(node.step());
             under_way.extend(sent.map(|(message, _)| (tick + DELAY_TICKS, message)));
         }
@@ -114,29 +103,32 @@ fn the_last_member_reads_alone_once_it_has_applied_what_the_others_may_have_answ
     };
     // All of it is committed together. After the first put the leader has to wait for its database,
     // while the leaver may have applied the second one.
-    let node = cluster.nodes.get_mut(&leader).unwrap();
+    cluster.node(leader).commit_ms = TICK_MS;
+    cluster.put(leader, "a commit is under way", &"v".repeat(20_000));
+    let node = cluster.node(leader);
     node.member.propose(vec![proposal(1, put.clone())]);
     node.member
         .change_membership(&MemberChange::Remove(leaver), 2);
     node.member.propose(vec![proposal(3, put)]);
     let mut statuses = Vec::new();
-    for _ in 0..20 {
+    for round in 0..20 {
+        if round == 10 {
+            cluster.node(leader).commit_ms = 0;
+        }
         for (from, to) in [(leaver, leader), (leader, leaver)] {
-            let sent = cluster.nodes.get_mut(&from).unwrap().step();
-            let to = cluster.nodes.get_mut(&to).unwrap();
+            let sent = cluster.node(from).step();
+            let to = cluster.node(to);
             for (message, database) in sent {
                 to.receive(message, database);
             }
         }
         if members_of(&cluster, leader) == [leader] {
-            statuses.push(cluster.nodes[&leader].member.status());
+            let member = &cluster.nodes[&leader].member;
+            statuses.push((member.apply_gap(), member.status().reads_are_local));
         }
     }
-    let (first, last) = (statuses[0], statuses[statuses.len() - 1]);
-    assert!(first.applied < first.committed, "the second put waits");
-    assert!(!first.reads_are_local);
-    assert_eq!(last.applied, last.committed);
-    assert!(last.reads_are_local);
+    assert_eq!(statuses.first(), Some(&(1, false)), "the second put waits");
+    assert_eq!(statuses.last(), Some(&(0, true)));
 }
 
 #[test]

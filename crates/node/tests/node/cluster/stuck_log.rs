@@ -10,18 +10,9 @@ const LEASE: i64 = 77;
 /// An election, and the transfer before it.
 const ENOUGH_TICKS: usize = 60;
 
-fn others(cluster: &Cluster, than: u64) -> Vec<u64> {
-    let ids = cluster.nodes.keys().copied();
-    ids.filter(|id| *id != than).collect()
-}
-
-fn node(cluster: &mut Cluster, id: u64) -> &mut Node {
-    cluster.nodes.get_mut(&id).expect("it is a member")
-}
-
 /// Who leads in the eyes of a member.
 fn leader_at(cluster: &Cluster, id: u64) -> u64 {
-    cluster.nodes[&id].member.status().leader
+    cluster.nodes[&id].member.consensus.status().leader
 }
 
 #[test]
@@ -29,8 +20,8 @@ fn a_leader_that_cannot_write_its_log_hands_the_lead_to_one_that_can() {
     for log_disk in [LogDisk::Hangs, LogDisk::IsFull] {
         let mut cluster = Cluster::new(&["a", "b", "c"]);
         let stuck = cluster.leader().expect("a leader was elected");
-        let healthy = others(&cluster, stuck);
-        node(&mut cluster, stuck).log_disk = log_disk;
+        let healthy = cluster.others(stuck);
+        cluster.node(stuck).log_disk = log_disk;
         // The others store and commit it.
         let token = cluster.put(stuck, "k", "v");
         cluster.ticks(ENOUGH_TICKS);
@@ -42,7 +33,7 @@ fn a_leader_that_cannot_write_its_log_hands_the_lead_to_one_that_can() {
             assert_eq!(cluster.nodes[at].replies.get(&token), Some(&Ok(())));
         }
 
-        node(&mut cluster, stuck).log_disk = LogDisk::Works;
+        cluster.node(stuck).log_disk = LogDisk::Works;
         cluster.ticks(1);
         assert_eq!(cluster.nodes[&stuck].replies.get(&token), Some(&Ok(())));
         cluster.assert_equal();
@@ -53,13 +44,13 @@ fn a_leader_that_cannot_write_its_log_hands_the_lead_to_one_that_can() {
 fn a_lease_that_is_kept_alive_outlives_a_leader_whose_log_hangs() {
     let mut cluster = Cluster::new(&["a", "b", "c"]);
     let stuck = cluster.leader().expect("a leader was elected");
-    let healthy = others(&cluster, stuck);
+    let healthy = cluster.others(stuck);
     let grant = InternalRaftRequest {
         lease_grant: Some(LeaseGrantRequest { id: LEASE, ttl: 3 }),
         ..Default::default()
     };
     cluster.propose(healthy[0], grant);
-    node(&mut cluster, stuck).log_disk = LogDisk::Hangs;
+    cluster.node(stuck).log_disk = LogDisk::Hangs;
     cluster.put(healthy[0], "k", "v");
     // A member passes renewals on to the leader, which takes them once it has applied what it knows
     // to be committed.
@@ -67,14 +58,13 @@ fn a_lease_that_is_kept_alive_outlives_a_leader_whose_log_hangs() {
         cluster.ticks(1);
         let leader = leader_at(&cluster, healthy[0]);
         if let Some(leader) = cluster.nodes.get_mut(&leader) {
-            let status = leader.member.status();
             let now_ms = leader.member.now_ms();
-            if status.applied == status.committed {
+            if leader.member.apply_gap() == 0 {
                 leader.member.lessor().renew(LEASE, now_ms);
             }
         }
     }
-    assert!(node(&mut cluster, healthy[0]).member.lessor().exists(LEASE));
+    assert!(cluster.node(healthy[0]).member.lessor().exists(LEASE));
 }
 
 #[test]
@@ -87,8 +77,8 @@ fn a_leader_keeps_the_lead_where_no_other_member_can_write_either() {
     let put = cluster.put(leader, "k", "v");
     cluster.ticks(ENOUGH_TICKS);
     assert_eq!(cluster.leader(), Some(leader));
-    let reader = others(&cluster, leader)[0];
-    node(&mut cluster, reader).member.read_index(1);
+    let reader = cluster.others(leader)[0];
+    cluster.node(reader).member.read_index(1);
     cluster.settle();
     assert_eq!(cluster.nodes[&reader].replies.get(&1), Some(&Ok(())));
 
@@ -104,34 +94,33 @@ fn a_leader_keeps_the_lead_where_no_other_member_can_write_either() {
 fn a_member_alone_keeps_the_lead_while_its_log_hangs() {
     let mut cluster = Cluster::new(&["a"]);
     let alone = cluster.leader().expect("it leads");
-    let term = cluster.nodes[&alone].member.status().term;
-    node(&mut cluster, alone).log_disk = LogDisk::Hangs;
+    let term = cluster.nodes[&alone].member.consensus.status().term;
+    cluster.node(alone).log_disk = LogDisk::Hangs;
     let put = cluster.put(alone, "k", "v");
     cluster.ticks(ENOUGH_TICKS);
-    node(&mut cluster, alone).log_disk = LogDisk::Works;
+    cluster.node(alone).log_disk = LogDisk::Works;
     cluster.settle();
     assert_eq!(cluster.nodes[&alone].replies.get(&put), Some(&Ok(())));
-    assert_eq!(cluster.nodes[&alone].member.status().term, term);
+    assert_eq!(cluster.nodes[&alone].member.consensus.status().term, term);
 }
 
 #[test]
 fn a_member_that_cannot_write_its_log_begins_no_election() {
     let mut cluster = Cluster::new(&["a", "b", "c"]);
     let leader = cluster.leader().expect("a leader was elected");
-    let stuck = others(&cluster, leader)[0];
-    node(&mut cluster, stuck).log_disk = LogDisk::Hangs;
+    let stuck = cluster.others(leader)[0];
+    cluster.node(stuck).log_disk = LogDisk::Hangs;
     cluster.put(leader, "k", "v");
     let asks_for_votes = |cluster: &mut Cluster, ticks: usize| {
-        let node = node(cluster, stuck);
+        let node = cluster.node(stuck);
         (0..ticks).any(|_| {
-            node.member.set_now(node.member.now_ms() + 100);
-            node.member.tick();
+            node.member.pass(100);
             let asks = |kind| matches!(kind, MessageKind::PreVote | MessageKind::Vote);
             node.step().iter().any(|(message, _)| asks(message.kind))
         })
     };
     assert!(!asks_for_votes(&mut cluster, ENOUGH_TICKS));
-    node(&mut cluster, stuck).log_disk = LogDisk::Works;
+    cluster.node(stuck).log_disk = LogDisk::Works;
     // Nobody has been heard of for long enough: it campaigns at once.
     assert!(asks_for_votes(&mut cluster, 2));
 }
@@ -147,7 +136,7 @@ fn a_member_alone_leads_after_one_election_however_slow_its_log_is() {
             ..node
         });
         cluster.elect();
-        let status = cluster.nodes[&alone].member.status();
+        let status = cluster.nodes[&alone].member.consensus.status();
         // Its boot wrote the first term.
         assert_eq!(status.term, 2, "at {takes_ms} ms a write");
         let put = cluster.put(alone, "k", "v");
@@ -161,7 +150,7 @@ fn a_leader_keeps_the_lead_while_each_write_takes_less_than_an_election() {
     for leader_ms in [600, 900] {
         let mut cluster = Cluster::new(&["a", "b", "c"]);
         let leader = cluster.leader().expect("a leader was elected");
-        let term = cluster.nodes[&leader].member.status().term;
+        let term = cluster.nodes[&leader].member.consensus.status().term;
         for node in cluster.nodes.values_mut() {
             // The others commit without it each time.
             let takes_ms = if node.id() == leader { leader_ms } else { 500 };
@@ -173,7 +162,7 @@ fn a_leader_keeps_the_lead_while_each_write_takes_less_than_an_election() {
             cluster.ticks(1);
         }
         cluster.ticks(ENOUGH_TICKS);
-        let status = cluster.nodes[&leader].member.status();
+        let status = cluster.nodes[&leader].member.consensus.status();
         assert_eq!((status.leader, status.term), (leader, term));
         let replies = &cluster.nodes[&leader].replies;
         assert!(puts.iter().all(|put| replies.get(put) == Some(&Ok(()))));

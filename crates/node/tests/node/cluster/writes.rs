@@ -69,13 +69,13 @@ fn a_transaction_reads_only_at_the_member_whose_client_waits() {
 fn proposals_of_one_round_travel_as_one_append_and_before_anything_is_applied() {
     let mut cluster = Cluster::new(&["a", "b", "c"]);
     let leader = cluster.leader().unwrap();
-    let node = cluster.nodes.get_mut(&leader).unwrap();
+    let node = cluster.node(leader);
     for id in 1..4 {
         let proposal = proposal(id, Default::default());
         node.member.propose(vec![proposal]);
     }
     let applied = node.member.status().applied;
-    let replication = node.member.replicate();
+    let replication = node.member.advance().unwrap();
     let appended: Vec<usize> = replication
         .messages
         .iter()
@@ -117,8 +117,8 @@ fn a_leader_that_stops_waits_for_no_disconnected_transferee() {
     let others = cluster.nodes.keys().copied().filter(|id| *id != leader);
     cluster.away = others.collect();
     let token = 1 << 50;
-    let node = cluster.nodes.get_mut(&leader).unwrap();
-    node.member.transfer_before_stop(token);
+    let node = cluster.node(leader);
+    node.member.consensus.transfer_before_stop(token);
     cluster.ticks(1);
     let error = "etcdserver: unhealthy cluster";
     let replies = &cluster.nodes[&leader].replies;
@@ -134,8 +134,8 @@ fn a_write_during_a_leadership_transfer_is_not_lost() {
     drop(others);
     // No message reaches the transferee, so the transfer fails after an election timeout.
     cluster.away.push(transferee);
-    let node = cluster.nodes.get_mut(&leader).unwrap();
-    node.member.transfer_leader(transferee, 1);
+    let node = cluster.node(leader);
+    node.member.consensus.transfer_leader(transferee, 1);
     let passed_on = cluster.put(writer, "k", "v");
     let own = cluster.put(leader, "k", "v");
     assert!(!cluster.nodes[&writer].replies.contains_key(&passed_on));

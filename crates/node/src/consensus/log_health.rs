@@ -6,6 +6,9 @@
 //! the transfer fails. As long as they commit nothing, no other member would do better: it stays leader,
 //! and linearizable reads go on.
 //!
+//! A leader whose database has no space, while its log on another disk has, cannot tell whether the others
+//! can apply entries. It asks one voter after the other to take over, and leads until one does.
+//!
 //! Invariants:
 //! - The time for an append is counted in ticks, so that a process that was paused does not take its
 //!   own sleep for a disk that hangs; and from the end of the one before, so that a disk that is slow
@@ -13,7 +16,8 @@
 //! - While the log cannot be written, no lease expires, and a member that is not the only voter
 //!   begins no election.
 
-use super::{Member, Note};
+use super::Consensus;
+use crate::Note;
 use quorate_raft::{AppendJob, Storage as _};
 use std::collections::VecDeque;
 
@@ -28,10 +32,12 @@ pub(super) struct LogHealth {
     hangs: bool,
     /// Whether a transfer of leadership was begun since the log could be written last.
     transfer_begun: bool,
+    /// The voters that were asked to take over since the database had space last.
+    asked: Vec<u64>,
 }
 
 impl LogHealth {
-    pub fn given(&mut self, job: &AppendJob) {
+    pub fn append_begins(&mut self, job: &AppendJob) {
         if job.must_sync {
             self.begun.push_back(self.ticks);
         }
@@ -68,49 +74,55 @@ impl LogHealth {
     }
 }
 
-impl<T> Member<T> {
+impl<T> Consensus<T> {
     /// The log has no space for an append.
     pub(super) fn log_is_full(&mut self, what: String) {
-        if !std::mem::replace(&mut self.log.is_full, true) {
-            self.effects.notes.push(Note::DiskFull(what));
+        if !std::mem::replace(&mut self.log_health.is_full, true) {
+            self.outbox.notes.push(Note::DiskFull(what));
         }
     }
 
     /// The log has written an append.
     pub(super) fn log_has_written(&mut self, job: &AppendJob) {
-        self.log.done(job);
-        if std::mem::take(&mut self.log.is_full) {
-            self.effects.notes.push(Note::DiskHasSpace);
+        self.log_health.done(job);
+        if std::mem::take(&mut self.log_health.is_full) {
+            self.outbox.notes.push(Note::DiskHasSpace);
         }
         self.look_at_log();
     }
 
     fn look_at_log(&mut self) {
-        let hangs = self.log.is_at_one_for(self.config.election_ticks);
-        if std::mem::replace(&mut self.log.hangs, hangs) != hangs {
+        let hangs = self.log_health.is_at_one_for(self.config.election_ticks);
+        if std::mem::replace(&mut self.log_health.hangs, hangs) != hangs {
             let note = match hangs {
                 true => Note::DiskHangs,
                 false => Note::DiskWrites,
             };
-            self.effects.notes.push(note);
+            self.outbox.notes.push(note);
         }
+    }
+
+    /// Whether this member should not lead, since it cannot write its log or cannot apply entries.
+    pub(super) fn is_stuck(&self) -> bool {
+        self.log_health.is_stuck() || self.replica.cannot_apply
     }
 
     /// Lets a tick of raft's clock pass.
     pub(super) fn tick_raft(&mut self) {
-        self.log.ticks += 1;
+        self.log_health.ticks += 1;
         self.look_at_log();
-        if self.is_sole_voter() && !self.is_leader() && self.log.is_writing() {
+        if self.is_sole_voter() && !self.is_leader() && self.log_health.is_writing() {
             // Its vote for itself may be among that. Another election would make it void, and the
             // next vote would take as long.
             self.raft.tick_quiesced();
         } else if !self.is_stuck() || self.is_sole_voter() {
-            self.log.transfer_begun = false;
+            self.log_health.transfer_begun = false;
+            self.log_health.asked.clear();
             self.raft.tick();
         } else if self.is_leader() {
             self.raft.tick();
             self.transfer_if_others_do_better();
-        } else if self.log.is_stuck() {
+        } else if self.log_health.is_stuck() {
             // It could not store its vote for itself. The time counts, so that it campaigns as soon as it can
             // write, if there is still no leader.
             self.raft.tick_quiesced();
@@ -129,11 +141,15 @@ impl<T> Member<T> {
         if !self.is_leader() || under_way {
             return;
         }
-        if !self.log.is_stuck() {
-            // Only the database is full. Whether others can apply is not known here, so each is asked in turn,
-            // and this member leads until one takes over.
-            if let Some(voter) = self.next_voter_to_ask() {
-                self.raft.transfer_leader(voter);
+        if !self.log_health.is_stuck() {
+            // Only the database is full. After the last voter the first one is asked again, since it may have
+            // space by then.
+            match self.voter_with_longest_log(&self.log_health.asked) {
+                Some(voter) => {
+                    self.log_health.asked.push(voter);
+                    self.raft.transfer_leader(voter);
+                }
+                None => self.log_health.asked.clear(),
             }
             return;
         }
@@ -141,8 +157,8 @@ impl<T> Member<T> {
             return;
         }
         match self.voter_with_longest_log(&[]) {
-            Some(id) if !self.log.transfer_begun => {
-                self.log.transfer_begun = true;
+            Some(id) if !self.log_health.transfer_begun => {
+                self.log_health.transfer_begun = true;
                 self.raft.transfer_leader(id);
             }
             _ => self.raft.step_down(),
@@ -150,8 +166,8 @@ impl<T> Member<T> {
     }
 
     /// The other voter that has most of this leader's log, leaving out `excluded`.
-    pub(super) fn voter_with_longest_log(&self, excluded: &[u64]) -> Option<u64> {
-        let voters = self.store.membership().voters().map(|member| member.id);
+    fn voter_with_longest_log(&self, excluded: &[u64]) -> Option<u64> {
+        let voters = self.peers.members().voters().map(|member| member.id);
         let progress = self.raft.progress();
         voters
             .filter(|id| *id != self.config.member_id && !excluded.contains(id))

@@ -3,7 +3,7 @@
 //!
 //! A transaction of a hundred bytes may ask for hundreds of megabytes, and thousands of such transactions may
 //! be committed together. So entries are applied only while the answers to those before them hold less than
-//! [`super::Config::max_answer_bytes`]. To encode an answer takes no client's help, so the rest never waits for
+//! [`crate::Config::max_answer_bytes`]. To encode an answer takes no client's help, so the rest never waits for
 //! one.
 
 use std::sync::Arc;
@@ -45,7 +45,7 @@ pub struct HeldAnswers {
 
 impl HeldAnswers {
     /// Says that all of them are encoded. Returns whether entries had to wait for this, and need not any
-    /// longer: then [`super::Member::advance`] is due.
+    /// longer: then the replica must get [`super::Input::Wake`].
     pub fn give_back(&mut self) -> bool {
         let bytes = std::mem::take(&mut self.bytes);
         let before = self.all.fetch_sub(bytes, Ordering::Relaxed);

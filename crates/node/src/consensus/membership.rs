@@ -4,7 +4,9 @@
 //! connected, which is no replicated state. Whether the change is valid at all is judged when it is
 //! applied ([`crate::conf_change`]).
 
-use super::{Member, Note, Proposal, ProposalKind, Reply};
+use super::Consensus;
+use crate::Note;
+use crate::exchange::{ProposalBatch, ToReplica};
 use quorate_api as api;
 use quorate_raft::{ConfChange, ConfChangeKind, EntryKind};
 use quorate_store::membership::{ChangeContext, Member as ClusterMember, go_json};
@@ -23,12 +25,7 @@ pub enum MemberChange {
     /// A member goes for good.
     Remove(u64),
     /// A member is reached elsewhere.
-    Update {
-        /// Whose URLs.
-        id: u64,
-        /// The new ones.
-        peer_urls: Vec<String>,
-    },
+    Update { id: u64, peer_urls: Vec<String> },
     /// A learner becomes a voter.
     Promote(u64),
 }
@@ -41,6 +38,15 @@ impl MemberChange {
             MemberChange::Remove(id)
             | MemberChange::Update { id, .. }
             | MemberChange::Promote(id) => *id,
+        }
+    }
+
+    /// The bytes of the URLs in it.
+    pub(crate) fn url_bytes(&self) -> usize {
+        match self {
+            MemberChange::Add(ClusterMember { peer_urls, .. })
+            | MemberChange::Update { peer_urls, .. } => peer_urls.iter().map(String::len).sum(),
+            MemberChange::Remove(_) | MemberChange::Promote(_) => 0,
         }
     }
 
@@ -84,37 +90,29 @@ impl MemberChange {
     }
 }
 
-impl<T> Member<T> {
-    /// Proposes a change of the membership. The token is told its outcome once it is applied, or why
-    /// it was not proposed.
-    pub fn change_membership(&mut self, change: &MemberChange, token: T) {
-        if let Err(error) = self.check_change(change) {
-            let change = change.clone();
-            self.effects
+impl<T> Consensus<T> {
+    /// Proposes a change of the membership with the request id `id`, or refuses it.
+    pub(super) fn change_membership(&mut self, id: u64, term: u64, change: MemberChange) {
+        if let Err(error) = self.check_change(&change) {
+            self.outbox
                 .notes
                 .push(Note::ChangeRefused { change, error });
-            self.effects.replies.push((token, Reply::Failed(error)));
-            return;
+            return self
+                .outbox
+                .to_replica
+                .push(ToReplica::Refused(vec![id], error));
         }
-        let id = self.own_ids.draw();
         let mut data = Vec::new();
         raftpb::put_conf_change(&mut data, &change.conf_change(id));
-        let proposal = Proposal {
-            id,
-            data: data.into(),
-            token: Some(token),
-            kind: ProposalKind::Ordinary,
-        };
-        self.add_proposal(proposal, EntryKind::ConfChange);
+        self.propose(ProposalBatch {
+            term,
+            kind: EntryKind::ConfChange,
+            ids: vec![id],
+            entries: vec![data.into()],
+        });
     }
 
     fn check_change(&self, change: &MemberChange) -> Result<(), api::Error> {
-        if self.log.is_full() || self.cannot_apply() {
-            return Err(api::Error::NoSpace);
-        }
-        if !self.has_room_for(1, 0) {
-            return Err(api::Error::RequestTooManyRequests);
-        }
         let strict = self.config.strict_reconfiguration;
         match change {
             MemberChange::Add(member) if strict => self.check_add(member.is_learner),
@@ -134,18 +132,19 @@ impl<T> Member<T> {
 
     /// How many voters there are but for this one, and how many of them have started.
     fn voters_but(&self, id: u64) -> (usize, usize) {
-        let voters = self.store.membership().voters().filter(|m| m.id != id);
+        let voters = self.peers.members().voters().filter(|m| m.id != id);
         voters.fold((0, 0), |(all, started), member| {
             (all + 1, started + usize::from(!member.name.is_empty()))
         })
     }
 
     fn count_healthy(&self) -> usize {
-        let Some(since_ms) = self.now_ms.checked_sub(HEALTHY_MS) else {
-            return 1; // nobody has been connected for that long
+        let is_healthy = |id| {
+            let since_ms = self.peers.connected_since_ms(id);
+            id == self.config.member_id || since_ms.is_some_and(|at| at + HEALTHY_MS < self.now_ms)
         };
-        let voters = self.store.membership().voters().map(|member| member.id);
-        self.count_connected(voters, since_ms)
+        let voters = self.peers.members().voters();
+        voters.filter(|member| is_healthy(member.id)).count()
     }
 
     fn check_add(&self, learns: bool) -> Result<(), api::Error> {
@@ -162,7 +161,7 @@ impl<T> Member<T> {
     }
 
     fn check_remove(&self, id: u64) -> Result<(), api::Error> {
-        let members = self.store.membership();
+        let members = self.peers.members();
         if members.get(id).is_some_and(|member| member.is_learner) {
             return Ok(());
         }
@@ -170,7 +169,7 @@ impl<T> Member<T> {
         if started < quorum(left) {
             return Err(api::Error::MemberNotEnoughStarted);
         }
-        if id != self.config.member_id && !self.connected.contains_key(&id) {
+        if id != self.config.member_id && self.peers.connected_since_ms(id).is_none() {
             return Ok(()); // it takes no part in the quorum of now
         }
         let voters = members.voters().count();

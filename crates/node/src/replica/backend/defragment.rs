@@ -7,9 +7,10 @@
 //! - A step begins after the view of the step before was published: the member's own views are none
 //!   of the readers that a vacuum has to wait for.
 
-use super::{Member, Note, Reply};
-use crate::commit_stage::Vacuumed;
+use crate::replica::Replica;
+use crate::{CommitJob, Note};
 use quorate_bolt::VacuumNext;
+use quorate_store::commit::Committed;
 
 /// Pause before the vacuum looks again whether readers of older states are gone, in milliseconds.
 const READERS_PAUSE_MS: u64 = 5;
@@ -25,7 +26,7 @@ pub(super) struct Defragmentation<T> {
 
 /// A vacuum under way.
 struct Vacuum<T> {
-    told: Vec<T>,
+    clients: Vec<T>,
     /// Whether the commit stage has a step to make.
     stepping: bool,
     /// Before this time no step begins.
@@ -49,6 +50,13 @@ impl<T> Defragmentation<T> {
         self.running.is_none() && !self.asked.is_empty()
     }
 
+    /// The result of the present step will be dropped; the vacuum goes on with the next database.
+    pub(super) fn forget_step(&mut self) {
+        if let Some(vacuum) = &mut self.running {
+            vacuum.stepping = false;
+        }
+    }
+
     /// When the next step may begin, if there is one.
     pub(super) fn due_ms(&self) -> Option<u64> {
         let vacuum = self.running.as_ref()?;
@@ -56,49 +64,45 @@ impl<T> Defragmentation<T> {
     }
 }
 
-impl<T> Member<T> {
-    /// Gives back the space that is free now; the token is told [`Reply::Ready`] afterwards. That
-    /// takes as long as readers need some of it.
+impl<T> Replica<T> {
+    /// See [`crate::replica::Input::Defragment`]. It takes as long as readers need some of that space.
     pub fn defragment(&mut self, token: T) {
-        self.defragmentation.asked.push(token);
+        self.backend.defragmentation.asked.push(token);
     }
 
     /// The commit stage made a step of the vacuum.
-    pub fn vacuumed(&mut self, step: Vacuumed) {
-        // A step of a file that is being replaced says nothing of the new one.
-        if step.next != VacuumNext::Wait && !self.replacing_db {
-            self.store.file_moved(step.file);
-            self.view_changed();
+    pub(super) fn vacuumed(&mut self, file: Committed, next: VacuumNext) {
+        if next != VacuumNext::Wait {
+            self.store.file_moved(file);
+            self.outbox.has_view = true;
         }
         let now_ms = self.now_ms;
-        let Some(vacuum) = &mut self.defragmentation.running else {
+        let Some(vacuum) = &mut self.backend.defragmentation.running else {
             return;
         };
         vacuum.stepping = false;
-        match step.next {
+        match next {
             VacuumNext::Step => vacuum.waits = None,
             VacuumNext::Wait => {
                 vacuum.resume_ms = now_ms + READERS_PAUSE_MS;
                 let (since_ms, told) = vacuum.waits.get_or_insert((now_ms, false));
                 if *since_ms + READERS_NOTE_MS <= now_ms && !std::mem::replace(told, true) {
-                    self.effects.notes.push(Note::VacuumWaits);
+                    self.outbox.notes.push(Note::VacuumWaits);
                 }
             }
             VacuumNext::Done => {
-                let vacuum = self.defragmentation.running.take();
-                let told = vacuum.into_iter().flat_map(|vacuum| vacuum.told);
-                let replies = told.map(|token| (token, Reply::Ready));
-                self.effects.replies.extend(replies);
+                self.outbox.ready(vacuum.clients.drain(..));
+                self.backend.defragmentation.running = None;
             }
         }
     }
 
-    /// Comes after [`Member::plan_commit`], so that what is to be committed first is on its way.
+    /// Comes after [`Replica::plan_commit`], so that what is to be committed first is on its way.
     pub(super) fn plan_vacuum(&mut self) {
-        let defragmentation = &mut self.defragmentation;
+        let defragmentation = &mut self.backend.defragmentation;
         if defragmentation.wants_commit() && self.store.pending().writes == 0 {
             defragmentation.running = Some(Vacuum {
-                told: std::mem::take(&mut defragmentation.asked),
+                clients: std::mem::take(&mut defragmentation.asked),
                 stepping: false,
                 resume_ms: self.now_ms,
                 waits: None,
@@ -109,7 +113,7 @@ impl<T> Member<T> {
             && vacuum.resume_ms <= self.now_ms
         {
             vacuum.stepping = true;
-            self.effects.vacuum = true;
+            self.outbox.commit.push(CommitJob::Vacuum);
         }
     }
 }

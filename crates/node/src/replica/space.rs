@@ -5,7 +5,8 @@
 //!
 //! Source: etcd's applyEntryNormal.
 
-use super::{Member, Note, Reply};
+use super::{Replica, Reply};
+use crate::Note;
 use quorate_api::etcdserverpb::alarm_request::AlarmAction;
 use quorate_api::etcdserverpb::{AlarmRequest, AlarmType};
 
@@ -17,11 +18,11 @@ pub(super) struct SpaceAlarm<T> {
     refused: Vec<(T, Reply)>,
 }
 
-impl<T> Member<T> {
+impl<T> Replica<T> {
     /// Takes a refusal for want of space; `refused` is nobody where others proposed it.
     pub(super) fn refuse_for_space(&mut self, refused: Option<(T, Reply)>) {
         if self.store.alarms().any(AlarmType::Nospace) {
-            self.effects.replies.extend(refused);
+            self.outbox.replies.extend(refused);
             return;
         }
         let alarm = self.space_alarm.get_or_insert_with(|| SpaceAlarm {
@@ -36,12 +37,13 @@ impl<T> Member<T> {
         if !matches!(self.space_alarm, Some(SpaceAlarm { id: None, .. })) {
             return;
         }
-        let id = self.propose_own(&AlarmRequest {
+        let request = AlarmRequest {
             action: AlarmAction::Activate as i32,
             member_id: self.config.member_id,
             alarm: AlarmType::Nospace as i32,
-        });
-        self.effects.notes.push(Note::QuotaExceeded);
+        };
+        let id = self.propose_own(&request, None);
+        self.outbox.notes.push(Note::QuotaExceeded);
         if let Some(alarm) = &mut self.space_alarm {
             alarm.id = Some(id);
         }
@@ -57,6 +59,6 @@ impl<T> Member<T> {
         }
         let alarm = self.space_alarm.take();
         let refused = alarm.into_iter().flat_map(|alarm| alarm.refused);
-        self.effects.replies.extend(refused);
+        self.outbox.replies.extend(refused);
     }
 }

@@ -1,11 +1,17 @@
 //! Transfers of leadership: on request, and before a leader stops.
 
-use super::{Member, Reply};
+use super::Consensus;
+use crate::Reply;
 use quorate_api as api;
 use quorate_raft::Message;
 
+pub(super) struct Transfers<T> {
+    waiting: Vec<Transfer<T>>,
+    kept: KeptProposals,
+}
+
 /// A transfer whose requester waits for an answer.
-pub(super) struct Transfer<T> {
+struct Transfer<T> {
     to: u64,
     token: T,
     deadline_ms: u64,
@@ -15,20 +21,29 @@ pub(super) struct Transfer<T> {
 
 /// Other members' proposals that came during a transfer of leadership, when raft accepts none.
 #[derive(Default)]
-pub(super) struct KeptProposals {
+struct KeptProposals {
     messages: Vec<Message>,
     bytes: usize,
     /// At this time the transfer has ended, or the senders of the proposals have given up.
     until_ms: u64,
 }
 
-impl KeptProposals {
-    pub fn take(&mut self) -> Vec<Message> {
-        std::mem::take(self).messages
+impl<T> Transfers<T> {
+    pub fn new() -> Transfers<T> {
+        Transfers {
+            waiting: Vec::new(),
+            kept: KeptProposals::default(),
+        }
+    }
+
+    /// Removes the transfers that `ends` chooses, and returns their tokens.
+    fn end(&mut self, ends: impl Fn(&Transfer<T>) -> bool) -> Vec<T> {
+        let ended = self.waiting.extract_if(.., |transfer| ends(transfer));
+        ended.map(|transfer| transfer.token).collect()
     }
 }
 
-impl<T> Member<T> {
+impl<T> Consensus<T> {
     pub(super) fn is_transferring(&self) -> bool {
         self.raft.basic_status().lead_transferee != 0
     }
@@ -36,22 +51,30 @@ impl<T> Member<T> {
     /// Keeps a proposal of another member for the next leader, unless too many bytes are kept already.
     pub(super) fn keep_proposal(&mut self, message: Message) {
         let bytes = message.entries.iter().map(|entry| entry.data.len());
-        let bytes = bytes.sum::<usize>() + self.kept_proposals.bytes;
+        let bytes = bytes.sum::<usize>() + self.transfers.kept.bytes;
         if bytes > self.config.max_proposal_bytes {
             return;
         }
-        let kept = &mut self.kept_proposals;
+        let kept = &mut self.transfers.kept;
         if kept.messages.is_empty() {
-            let transfer_ms = u64::from(self.config.election_ticks) * self.config.tick_ms;
-            kept.until_ms = self.now_ms + 2 * transfer_ms;
+            kept.until_ms = self.now_ms + 2 * self.config.election_ms();
         }
         kept.bytes = bytes;
         kept.messages.push(message);
     }
 
+    pub(super) fn step_kept_proposals(&mut self) {
+        if self.takes_proposals() {
+            for message in std::mem::take(&mut self.transfers.kept).messages {
+                // If raft drops it, its sender tells the client that the request's time is over.
+                let _dropped = self.raft.step(message);
+            }
+        }
+    }
+
     /// Transfers leadership to the voter `to`. `token` is answered with [`Reply::Ready`] when `to` leads.
     pub fn transfer_leader(&mut self, to: u64, token: T) {
-        let members = self.store.membership();
+        let members = self.peers.members();
         let error = if !self.is_leader() {
             Some(api::Error::NotLeader)
         } else if members.voters().all(|member| member.id != to) {
@@ -60,11 +83,11 @@ impl<T> Member<T> {
             None
         };
         if let Some(error) = error {
-            self.effects.replies.push((token, Reply::Failed(error)));
+            self.outbox.replies.push((token, Reply::Failed(error)));
             return;
         }
         if to == self.config.member_id {
-            self.effects.replies.push((token, Reply::Ready));
+            self.outbox.replies.push((token, Reply::Ready));
             return;
         }
         self.transfer_to(to, token, false);
@@ -75,7 +98,7 @@ impl<T> Member<T> {
     /// disconnects, another voter is asked.
     fn transfer_to(&mut self, to: u64, token: T, before_stop: bool) {
         self.raft.transfer_leader(to);
-        self.transfers.push(Transfer {
+        self.transfers.waiting.push(Transfer {
             to,
             token,
             deadline_ms: self.now_ms + self.config.request_timeout_ms,
@@ -87,22 +110,22 @@ impl<T> Member<T> {
     /// leadership to the voter that has been connected longest.
     pub fn transfer_before_stop(&mut self, token: T) {
         if !self.is_leader() || self.is_sole_voter() {
-            self.effects.replies.push((token, Reply::Ready));
+            self.outbox.replies.push((token, Reply::Ready));
             return;
         }
         let own = self.config.member_id;
         let longest = self
-            .store
-            .membership()
+            .peers
+            .members()
             .voters()
             .filter(|member| member.id != own)
-            .filter_map(|member| Some((*self.connected.get(&member.id)?, member.id)))
+            .filter_map(|member| Some((self.peers.connected_since_ms(member.id)?, member.id)))
             .min();
         match longest {
             Some((_, to)) => self.transfer_to(to, token, true),
             None => {
                 let reply = Reply::Failed(api::Error::Unhealthy);
-                self.effects.replies.push((token, reply));
+                self.outbox.replies.push((token, reply));
             }
         }
     }
@@ -111,36 +134,31 @@ impl<T> Member<T> {
     /// stops, another voter is asked. If none is connected, the transfer fails: all members may be
     /// stopping.
     pub(super) fn transferee_disconnected(&mut self, id: u64) {
-        let (lost, waiting): (Vec<_>, Vec<_>) = std::mem::take(&mut self.transfers)
-            .into_iter()
-            .partition(|transfer| transfer.before_stop && transfer.to == id);
-        self.transfers = waiting;
-        for transfer in lost {
-            self.transfer_before_stop(transfer.token);
+        for token in self
+            .transfers
+            .end(|transfer| transfer.before_stop && transfer.to == id)
+        {
+            self.transfer_before_stop(token);
         }
     }
 
     /// Answers the transfers to `leader`, which leads now.
     pub(super) fn transfers_ended(&mut self, leader: u64) {
-        let (ended, waiting): (Vec<_>, Vec<_>) = std::mem::take(&mut self.transfers)
-            .into_iter()
-            .partition(|transfer| transfer.to == leader);
-        self.transfers = waiting;
-        let replies = ended.into_iter().map(|t| (t.token, Reply::Ready));
-        self.effects.replies.extend(replies);
+        for token in self.transfers.end(|transfer| transfer.to == leader) {
+            self.outbox.replies.push((token, Reply::Ready));
+        }
     }
 
     pub(super) fn expire_transfers(&mut self) {
-        let now_ms = self.now_ms;
-        if self.kept_proposals.until_ms <= now_ms {
-            self.kept_proposals.take();
+        if self.transfers.kept.until_ms <= self.now_ms {
+            self.transfers.kept = KeptProposals::default();
         }
-        let (late, waiting): (Vec<_>, Vec<_>) = std::mem::take(&mut self.transfers)
-            .into_iter()
-            .partition(|transfer| transfer.deadline_ms <= now_ms);
-        self.transfers = waiting;
-        let error = api::Error::TimeoutLeaderTransfer;
-        let replies = late.into_iter().map(|t| (t.token, Reply::Failed(error)));
-        self.effects.replies.extend(replies);
+        for token in self
+            .transfers
+            .end(|transfer| transfer.deadline_ms <= self.now_ms)
+        {
+            let reply = Reply::Failed(api::Error::TimeoutLeaderTransfer);
+            self.outbox.replies.push((token, reply));
+        }
     }
 }

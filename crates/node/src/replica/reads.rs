@@ -12,13 +12,15 @@
 //!   answer for a fresh one.
 //! - A read that has waited for the request timeout is given up, so that there are few rounds.
 
-use super::{Member, Reply};
-use bytes::Bytes;
+use super::{Replica, Reply};
+use crate::exchange::ToConsensus;
 use quorate_api as api;
 use std::collections::VecDeque;
 
 /// Time after which another round is asked beside one without an answer, in milliseconds.
 const RETRY_MS: u64 = 500;
+/// The index of a read that waits for [`ToConsensus::LastIndex`] to be answered.
+const LOG_END: u64 = u64::MAX;
 
 struct Read<T> {
     token: T,
@@ -59,6 +61,29 @@ impl<T> Default for Reads<T> {
 }
 
 impl<T> Reads<T> {
+    pub fn is_empty(&self) -> bool {
+        self.new.is_empty() && self.asked.is_empty() && self.applying.is_empty()
+    }
+
+    pub fn slow(&self) -> u64 {
+        self.slow
+    }
+
+    /// The leader that was asked may be gone: another round is asked for all reads that wait.
+    pub fn ask_again(&mut self) {
+        self.is_due = true;
+    }
+
+    pub fn log_ends_at(&mut self, last: u64) {
+        let waiting = self
+            .applying
+            .iter_mut()
+            .find(|(index, _)| *index == LOG_END);
+        if let Some((index, _)) = waiting {
+            *index = last;
+        }
+    }
+
     fn wants_round(&self, now_ms: u64) -> bool {
         match self.asked.back() {
             None => !self.new.is_empty(),
@@ -78,7 +103,7 @@ impl<T> Reads<T> {
 
     /// A round was answered with an index. It may be another member's, or one that a later answer has
     /// made void.
-    fn answered(&mut self, id: u64, index: u64) {
+    pub fn answered(&mut self, id: u64, index: u64) {
         if let Some(at) = self.asked.iter().position(|round| round.id == id) {
             let rounds = self.asked.drain(..=at);
             let reads = rounds.flat_map(|round| round.reads);
@@ -121,7 +146,7 @@ impl<T> Reads<T> {
     }
 }
 
-impl<T> Member<T> {
+impl<T> Replica<T> {
     /// A linearizable read: its token is told [`Reply::Ready`] once the newest view covers it.
     pub fn read_index(&mut self, token: T) {
         let since_ms = self.now_ms;
@@ -131,15 +156,16 @@ impl<T> Member<T> {
     /// Tells the token [`Reply::Ready`] once everything that is committed here by now is applied and
     /// in the newest view.
     pub fn when_applied(&mut self, token: T) {
-        self.read_at(self.raft.hard_state().commit, token);
+        self.read_at(self.consensus.committed, token);
     }
 
     /// A read of someone who asks whether the member works: linearizable, and where that asks nobody
     /// else, it waits until the log has written what it holds by now. So one whose disk hangs does
     /// not pass for healthy.
     pub fn read_for_health(&mut self, token: T) {
-        if self.is_sole_voter() && self.is_leader() {
-            self.read_at(self.raft.last_index(), token);
+        if self.is_leader() && self.store.membership().voters().count() == 1 {
+            self.outbox.requests.push(ToConsensus::LastIndex);
+            self.read_at(LOG_END, token);
         } else {
             self.read_index(token);
         }
@@ -150,21 +176,14 @@ impl<T> Member<T> {
         self.reads.applying.push((index, Read { token, since_ms }));
     }
 
-    /// Asks raft once for all reads that wait.
-    pub(super) fn ask_reads(&mut self) {
-        if self.raft.soft_state().lead == 0 || !self.reads.wants_round(self.now_ms) {
-            return;
+    /// Asks consensus once for all reads that wait.
+    pub(super) fn ask_read_index(&mut self) {
+        if self.consensus.leader != 0 && self.reads.wants_round(self.now_ms) {
+            // The leader tells rounds apart by their ids alone, those of all members.
+            let round = self.proposals.draw_id();
+            self.reads.ask(round, self.now_ms);
+            self.outbox.requests.push(ToConsensus::ReadIndex { round });
         }
-        // The leader tells rounds apart by their ids alone, those of all members.
-        let id = self.own_ids.draw();
-        self.reads.ask(id, self.now_ms);
-        self.raft
-            .read_index(Bytes::copy_from_slice(&id.to_be_bytes()));
-    }
-
-    /// Whoever was asked may be gone: another round is asked for all that wait.
-    pub(super) fn ask_reads_anew(&mut self) {
-        self.reads.is_due = true;
     }
 
     /// Gives up what has waited too long.
@@ -175,23 +194,12 @@ impl<T> Member<T> {
         };
         let late = self.reads.take_late(until_ms).into_iter();
         let failed = late.map(|token| (token, Reply::Failed(api::Error::Timeout)));
-        self.effects.replies.extend(failed);
-    }
-
-    pub(super) fn slow_reads(&self) -> u64 {
-        self.reads.slow
-    }
-
-    pub(super) fn read_state(&mut self, index: u64, context: &[u8]) {
-        if let Ok(id) = context.try_into() {
-            self.reads.answered(u64::from_be_bytes(id), index);
-        }
+        self.outbox.replies.extend(failed);
     }
 
     pub(super) fn answer_reads(&mut self) {
-        let covered = self.reads.take_covered(self.view.applied_index);
-        let ready = covered.map(|token| (token, Reply::Ready));
-        self.effects.replies.extend(ready);
+        self.outbox
+            .ready(self.reads.take_covered(self.view.applied_index));
     }
 }
 

@@ -4,14 +4,15 @@
 //! decides and proposes through here. The layout's version is this member's own affair and follows
 //! the cluster's.
 
-use super::{CLUSTER_VERSION, Member, Note};
+use super::Replica;
+use crate::{CLUSTER_VERSION, Note};
 use quorate_api::membershippb::{ClusterVersionSetRequest, DowngradeInfoSetRequest};
 use quorate_go::version::Version;
 
-impl<T> Member<T> {
+impl<T> Replica<T> {
     /// Proposes a cluster version (`major.minor.patch`).
     pub fn set_cluster_version(&mut self, version: String, token: Option<T>) {
-        self.propose_with(&ClusterVersionSetRequest { ver: version }, token);
+        self.propose_own(&ClusterVersionSetRequest { ver: version }, token);
     }
 
     /// Proposes that a downgrade to `version` begins, or that none is under way.
@@ -20,7 +21,7 @@ impl<T> Member<T> {
             enabled,
             ver: version,
         };
-        self.propose_with(&set, token);
+        self.propose_own(&set, token);
     }
 
     /// Records the version of the file's layout (`major.minor.patch`), which follows the cluster's.
@@ -29,10 +30,21 @@ impl<T> Member<T> {
             return;
         }
         self.store.set_storage_version(version);
-        self.view_changed();
-        self.effects.notes.push(Note::StorageVersion {
+        self.outbox.has_view = true;
+        self.outbox.notes.push(Note::StorageVersion {
             version: version.to_owned(),
         });
+    }
+
+    /// A new leader without other members has nobody to ask for versions.
+    pub(super) fn decide_version_if_alone(&mut self) {
+        let members = self.store.membership();
+        if members.len() == 1
+            && members.cluster_version.as_deref() != Some(CLUSTER_VERSION)
+            && members.downgrade_job().is_none()
+        {
+            self.set_cluster_version(CLUSTER_VERSION.to_owned(), None);
+        }
     }
 
     /// An entry has set the cluster version.
@@ -44,9 +56,9 @@ impl<T> Member<T> {
         let lowered = (before.as_deref()).is_some_and(|before| parsed(&version) < parsed(before));
         if lowered {
             // An older etcd refuses a log whose replay takes it to a version above its own.
-            self.log_snapshots.force();
+            self.force_log_snapshot();
         }
-        self.effects.notes.push(Note::ClusterVersion {
+        self.outbox.notes.push(Note::ClusterVersion {
             version,
             before,
             lowered,
