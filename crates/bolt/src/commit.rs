@@ -11,7 +11,7 @@
 
 use crate::bucket_node::BucketNode;
 use crate::error::{Error, Problem};
-use crate::freelist::Freed;
+use crate::freelist::{FreeList, Freed};
 use crate::inner::{Inner, Writer};
 use crate::meta::{Meta, NO_FREELIST};
 use crate::mmap::Mmap;
@@ -44,18 +44,16 @@ pub struct CommitStats {
     pub size_in_use: u64,
 }
 
-/// Where a commit writes its pages.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Placement {
-    /// To the first free pages that are large enough, or to the end of the file.
-    Anywhere,
-    /// For the vacuum: to free pages below `end` if possible. If the last pages of the file are
-    /// free after the commit, the high-water mark is lowered.
-    Below {
-        end: u64,
-        /// Free pages that are not used: the first page and the number of pages.
-        avoid: Option<(u64, u64)>,
-    },
+/// Where a commit writes its pages: to the first free pages that are large enough, or to the end of the
+/// file. Only the vacuum sets the fields.
+#[derive(Debug, Default)]
+pub(crate) struct Placement {
+    /// Whether the high-water mark is lowered if the last pages of the file are free after the commit.
+    pub(crate) shrinks: bool,
+    /// Free pages that are kept for pages with overflow pages, so that single pages do not split them.
+    pub(crate) for_runs: FreeList,
+    /// Other free pages that are not used: the first page and the number of pages.
+    pub(crate) avoid: Option<(u64, u64)>,
 }
 
 /// Commits a transaction that has changed the bucket `root`, which contains the top-level buckets.
@@ -67,26 +65,27 @@ pub(crate) fn commit(
     placement: Placement,
 ) -> Result<CommitStats, Error> {
     let before = memory.base.meta;
-    let (end, avoided) = match placement {
-        Placement::Anywhere => (u64::MAX, Vec::new()),
-        Placement::Below { end, avoid } => {
-            let avoided = avoid.map(|(start, len)| writer.free.take_free_of(start, len));
-            (end, avoided.unwrap_or_default())
-        }
-    };
+    let Placement {
+        shrinks,
+        mut for_runs,
+        avoid,
+    } = placement;
     let buffer = std::mem::take(&mut writer.spare_pages);
-    let mut new = NewPages::new(&before, &mut writer.free, end, buffer);
-    let spilled = spill_root(&mut root, &mut memory, &mut new);
-    let NewPages {
-        high_water,
-        buffer,
-        mut pages,
-        allocated,
-        ..
-    } = new;
-    for (start, len) in avoided {
-        writer.free.add(start, len);
-    }
+    for_runs
+        .runs()
+        .for_each(|(start, len)| writer.free.take(start, len));
+    let (spilled, high_water, buffer, mut pages, allocated) = writer.free.without(avoid, |free| {
+        let mut new = NewPages::new(&before, free, &mut for_runs, buffer);
+        let spilled = spill_root(&mut root, &mut memory, &mut new);
+        (
+            spilled,
+            new.high_water,
+            new.buffer,
+            new.pages,
+            new.allocated,
+        )
+    });
+    writer.free.add_all(for_runs.runs());
     pages.sort_unstable_by_key(|page| page.id);
     let written = spilled.and_then(|root_page| {
         free_old_pages(&mut memory)?;
@@ -94,20 +93,16 @@ pub(crate) fn commit(
         write_pages(db, &buffer, &pages)?;
         Ok((root_page, larger_map(db, &memory.base, high_water)?))
     });
-    let (root_page, map) = written.inspect_err(|_| {
-        for &(start, len) in &allocated {
-            writer.free.add(start, len);
-        }
-    })?;
+    let (root_page, map) = written.inspect_err(|_| writer.free.add_all(allocated))?;
     if !pages.is_empty() {
         db.file
             .sync_data()
             .map_err(db.sync_failed("syncing pages"))?;
     }
 
-    let free_tail = match placement {
-        Placement::Anywhere => high_water,
-        Placement::Below { .. } => writer.free.free_tail_start(high_water),
+    let free_tail = match shrinks {
+        false => high_water,
+        true => writer.free.free_tail_start(high_water),
     };
     let meta = Meta {
         page_size: before.page_size,

@@ -148,20 +148,21 @@ impl FreeList {
         Some(start)
     }
 
-    /// Whether there are `len` consecutive free pages that end at `end` or before it. Pages of
-    /// `avoid`, which has the first page and the number of pages, do not count.
-    pub(crate) fn has_run(&self, len: u64, end: u64, avoid: Option<(u64, u64)>) -> bool {
-        let (hole, hole_end) =
-            avoid.map_or((u64::MAX, u64::MAX), |(start, len)| (start, start + len));
-        self.free
-            .range(self.no_fit_below[class(len)]..)
-            .take_while(|(start, _)| *start + len <= end)
-            .any(|(start, run)| {
-                let run_end = (start + run).min(end);
-                let below = run_end.min(hole).saturating_sub(*start);
-                let above = run_end.saturating_sub(hole_end.max(*start));
-                below >= len || above >= len
-            })
+    /// Runs `f` on the list without the pages of `avoid`, which has a first page and a number of pages.
+    pub(crate) fn without<T>(
+        &mut self,
+        avoid: Option<(u64, u64)>,
+        f: impl FnOnce(&mut FreeList) -> T,
+    ) -> T {
+        let avoided = avoid.map(|(start, len)| self.take_free_of(start, len));
+        let outcome = f(self);
+        self.add_all(avoided.unwrap_or_default());
+        outcome
+    }
+
+    pub(crate) fn add_all(&mut self, runs: impl IntoIterator<Item = (u64, u64)>) {
+        runs.into_iter()
+            .for_each(|(start, len)| self.add(start, len));
     }
 
     /// Whether all pages `start..start + len` are free.

@@ -30,8 +30,8 @@ pub(crate) struct NewPages<'a> {
     pub(crate) page_size: usize,
     /// The high-water mark of the new state.
     pub(crate) high_water: u64,
-    /// Free pages at or after this one are used only if there are none before it.
-    end: u64,
+    /// See [`crate::commit::Placement::for_runs`].
+    for_runs: &'a mut FreeList,
     pub(crate) buffer: Vec<u8>,
     pub(crate) pages: Vec<NewPage>,
     /// The runs that were allocated from `free`. They become free again if the commit fails.
@@ -43,7 +43,7 @@ impl<'a> NewPages<'a> {
     pub(crate) fn new(
         before: &Meta,
         free: &'a mut FreeList,
-        end: u64,
+        for_runs: &'a mut FreeList,
         mut buffer: Vec<u8>,
     ) -> NewPages<'a> {
         buffer.clear();
@@ -52,7 +52,7 @@ impl<'a> NewPages<'a> {
             txid: before.txid + 1,
             page_size: before.page_size as usize,
             high_water: before.high_water,
-            end,
+            for_runs,
             buffer,
             pages: Vec::new(),
             allocated: Vec::new(),
@@ -61,11 +61,11 @@ impl<'a> NewPages<'a> {
 
     /// Finds a place for a run of `pages` pages.
     fn allocate(&mut self, pages: u64) -> u64 {
-        let mut found = self.free.allocate(pages, self.end);
-        if found.is_none() && self.end < self.high_water {
-            found = self.free.allocate(pages, u64::MAX);
-        }
-        if let Some(id) = found {
+        let kept = (pages > 1).then(|| self.for_runs.allocate(pages, u64::MAX));
+        if let Some(id) = kept
+            .flatten()
+            .or_else(|| self.free.allocate(pages, u64::MAX))
+        {
             self.allocated.push((id, pages));
             return id;
         }

@@ -6,8 +6,8 @@
 //! of the file have become free, the commit lowers the high-water mark, and a later step truncates
 //! the file.
 //!
-//! A run, which is a page with overflow pages, is moved in a step of its own, so that no other page
-//! takes its place.
+//! A run, which is a page with overflow pages, is moved as a whole. Its place is set aside when it is chosen,
+//! so that no single page takes a part of it.
 
 use crate::bucket_node::BucketNode;
 use crate::commit::Placement;
@@ -20,7 +20,7 @@ use crate::spill::{page_capacity, pages_when_packed};
 use crate::truncate::{Excess, excess, is_compact, truncate};
 use crate::tx_memory::TxMemory;
 use crate::vacuum_pass::{Pass, Progress};
-use crate::walk::{self, PagePlace, Position, Visitor};
+use crate::walk::{self, PagePlace, Visitor};
 use crate::write::WriteTx;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -100,33 +100,25 @@ fn move_pages(
     budget_bytes: usize,
 ) -> Result<u64, Error> {
     let meta = tx.memory.base.meta;
-    let free = &tx.writer.free;
+    let free = &mut tx.writer.free;
     let begun = progress.pass.take();
     let mut pass = begun.unwrap_or_else(|| {
         let without_pending = !free.has_pending_up_to(meta.txid);
         progress.begin(free, meta.high_water, without_pending)
     });
     let mut plan = Plan::new(&mut pass, free, &tx.memory.base.map, budget_bytes);
-    plan.run_is_next = std::mem::take(&mut progress.run_is_next);
-    let at_end = walk::walk(&tx.memory.base, &mut progress.position, &mut plan)?;
+    let walked = walk::walk(&tx.memory.base, &mut progress.position, &mut plan);
     let Plan {
         rewrites,
         moved,
-        next_run,
         immovable,
-        run_placement,
+        for_runs,
         ..
     } = plan;
+    free.add_all(for_runs.runs());
+    let is_complete = walked?;
     progress.immovable.extend(immovable);
-    let is_complete = at_end && next_run.is_none();
-    if let Some(position) = next_run {
-        progress.position = position;
-        progress.run_is_next = true;
-    }
-    let placement = run_placement.unwrap_or(Placement::Below {
-        end: pass.target,
-        avoid: pass.reserved,
-    });
+    let avoid = pass.reserved;
     let commits = !rewrites.is_empty() || free.free_tail_start(meta.high_water) < meta.high_water;
     if is_complete {
         progress.completed = Some((pass, meta.txid + u64::from(commits)));
@@ -138,7 +130,11 @@ fn move_pages(
         for rewrite in rewrites.into_values() {
             rewrite_page(&mut tx.root, &tx.memory, &rewrite)?;
         }
-        tx.commit_to(placement)?;
+        tx.commit_to(Placement {
+            shrinks: true,
+            for_runs,
+            avoid,
+        })?;
     }
     Ok(moved)
 }
@@ -162,8 +158,10 @@ fn finishing_step(
         Excess::Unused => Ok(VacuumNext::Step),
         Excess::UsedByReaders if is_last => Ok(VacuumNext::Wait),
         Excess::None | Excess::UsedByReaders => {
-            let end = tx.memory.base.meta.high_water;
-            tx.commit_to(Placement::Below { end, avoid: None })?;
+            tx.commit_to(Placement {
+                shrinks: true,
+                ..Placement::default()
+            })?;
             Ok(VacuumNext::Step)
         }
     }
@@ -183,7 +181,7 @@ fn rewrite_page(root: &mut BucketNode, memory: &TxMemory, page: &Rewrite) -> Res
 /// Chooses the pages that a step moves.
 struct Plan<'a> {
     pass: &'a mut Pass,
-    free: &'a FreeList,
+    free: &'a mut FreeList,
     map: &'a Mmap,
     /// The number of pages without overflow pages for which there is room before the target.
     room: u64,
@@ -194,20 +192,19 @@ struct Plan<'a> {
     /// The chosen pages, by id.
     rewrites: BTreeMap<u64, Rewrite>,
     neighbours: Neighbours,
-    /// Whether only a run is to be moved, the first one that is found.
-    run_is_next: bool,
-    /// Whether a run that can be moved was found, which ends the step.
-    found_run: bool,
-    /// The position of that run, if the next step is to move it.
-    next_run: Option<Position>,
-    /// Where the commit writes that run, if this step moves it.
-    run_placement: Option<Placement>,
+    /// The places of the chosen runs, which are taken out of `free`.
+    for_runs: FreeList,
     /// Runs in the range that is to be cleared for which there is no other place.
     immovable: BTreeSet<u64>,
 }
 
 impl<'a> Plan<'a> {
-    fn new(pass: &'a mut Pass, free: &'a FreeList, map: &'a Mmap, budget_bytes: usize) -> Plan<'a> {
+    fn new(
+        pass: &'a mut Pass,
+        free: &'a mut FreeList,
+        map: &'a Mmap,
+        budget_bytes: usize,
+    ) -> Plan<'a> {
         let reserved = pass.reserved.map_or(0, |(start, len)| {
             free.free_pages_below(start + len) - free.free_pages_below(start)
         });
@@ -221,10 +218,7 @@ impl<'a> Plan<'a> {
             looked_at: 0,
             rewrites: BTreeMap::new(),
             neighbours: Neighbours::default(),
-            run_is_next: false,
-            found_run: false,
-            next_run: None,
-            run_placement: None,
+            for_runs: FreeList::default(),
             immovable: BTreeSet::new(),
         }
     }
@@ -242,8 +236,7 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// Chooses a run, if there is a place for it. If other pages are chosen already, leaves it to
-    /// the next step.
+    /// Chooses a run, if there is a place for it.
     fn choose_run(&mut self, page: Rewrite, pages: u64) {
         // For a run after the target, every place nearer to the beginning of the file is a gain.
         let is_after_target = page.id >= self.pass.target;
@@ -252,30 +245,19 @@ impl<'a> Plan<'a> {
         } else {
             (self.pass.target, self.pass.range_to_clear())
         };
-        if !self.free.has_run(pages, end, avoid) {
-            if is_after_target {
-                self.pass.add_stuck_run(pages);
-            } else {
-                self.immovable.insert(page.id);
-            }
-            return;
+        let place = self.free.without(avoid, |free| free.allocate(pages, end));
+        let comes_before_target = place.is_some_and(|start| start + pages <= self.pass.target);
+        match (is_after_target, comes_before_target) {
+            (true, true) => self.pass.runs_moved = true,
+            (true, false) => self.pass.add_stuck_run(pages),
+            (false, false) => drop(self.immovable.insert(page.id)),
+            (false, true) => {}
         }
-        self.found_run = true;
-        if !self.rewrites.is_empty() {
-            let mut position = page.bucket;
-            position.push(page.key);
-            self.next_run = Some(Position(position));
-            return;
+        if let Some(start) = place {
+            self.room = self.room.saturating_sub(pages - 1);
+            self.for_runs.add(start, pages);
+            self.rewrite(page, pages);
         }
-        if is_after_target {
-            if self.free.has_run(pages, self.pass.target, None) {
-                self.pass.runs_moved = true;
-            } else {
-                self.pass.add_stuck_run(pages);
-            }
-        }
-        self.run_placement = Some(Placement::Below { end, avoid });
-        self.rewrite(page, pages);
     }
 }
 
@@ -286,12 +268,9 @@ impl Visitor for Plan<'_> {
         page: Result<(&[u8], Page<'_>), Error>,
     ) -> Result<(), Error> {
         let (run, page) = page?;
-        if self.found_run {
-            return Ok(());
-        }
         let page_size = self.map.page_size();
         let pages = (run.len() / page_size) as u64;
-        self.looked_at += page_size as u64;
+        self.looked_at += run.len() as u64;
         let key = match page {
             Page::Leaf(leaf) if leaf.count() == 0 => Ok(&[][..]),
             Page::Leaf(leaf) => leaf.key(0),
@@ -313,9 +292,6 @@ impl Visitor for Plan<'_> {
             }
             return Ok(());
         }
-        if self.run_is_next {
-            return Ok(());
-        }
         if self.must_move(place.id, 1) && (self.rewrites.len() as u64) < self.room {
             self.rewrite(rewrite(place.id, key, 0), 1);
         }
@@ -333,9 +309,7 @@ impl Visitor for Plan<'_> {
     }
 
     fn is_done(&self) -> bool {
-        self.found_run
-            || self.moved >= self.budget
-            || self.looked_at >= self.budget.saturating_mul(LOOK_FACTOR)
+        self.moved >= self.budget || self.looked_at >= self.budget.saturating_mul(LOOK_FACTOR)
     }
 }
 

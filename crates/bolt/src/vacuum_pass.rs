@@ -45,8 +45,6 @@ pub(crate) struct Progress {
     /// A pass that is complete and not evaluated yet, and the id of the last transaction that
     /// belonged to it.
     pub(crate) completed: Option<(Pass, u64)>,
-    /// Whether the next step is to move the run at `position`, and nothing else.
-    pub(crate) run_is_next: bool,
     /// Runs that could not be moved out of a reserved range since the last gain.
     pub(crate) immovable: BTreeSet<u64>,
     /// The number of steps after the last pass that are left; `None` until that pass has ended.

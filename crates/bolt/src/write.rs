@@ -71,7 +71,7 @@ impl<'db> WriteTx<'db> {
     /// because the disk is full ([`Error::is_storage_full`]), the database is unchanged. After a
     /// failed sync, it refuses all further writes.
     pub fn commit(self) -> Result<CommitStats, Error> {
-        self.commit_to(Placement::Anywhere)
+        self.commit_to(Placement::default())
     }
 
     /// Like [`WriteTx::commit`], with a choice of where new pages go.

@@ -10,9 +10,6 @@ use quorate_failpoints::fail_point;
 use quorate_store::commit::{Committed, Frozen, commit, committed};
 use quorate_store::compaction::{Batch, Planner};
 
-/// Bytes that a step of the vacuum moves at most.
-const VACUUM_STEP_BYTES: usize = 256 * 1024;
-
 /// Pages that a step of the scrub verifies.
 const SCRUB_STEP_PAGES: usize = 256;
 
@@ -30,8 +27,8 @@ pub struct CommitStage {
 
 pub enum CommitJob {
     Commit(Frozen),
-    /// Makes a step of the vacuum.
-    Vacuum,
+    /// Makes a step of the vacuum, which moves about this many bytes.
+    Vacuum(usize),
     /// Switches to a received database, whose consistent index is `index`.
     Replace {
         db: Db,
@@ -69,7 +66,7 @@ impl CommitStage {
     pub fn run<T>(&mut self, job: CommitJob) -> Result<Option<Input<T>>, Error> {
         let result = match job {
             CommitJob::Commit(frozen) => self.commit(frozen)?,
-            CommitJob::Vacuum => self.vacuum()?,
+            CommitJob::Vacuum(bytes) => self.vacuum(bytes)?,
             CommitJob::Replace { db, index, epoch } => {
                 *self = CommitStage::new(db, index);
                 self.epoch = epoch;
@@ -95,9 +92,9 @@ impl CommitStage {
 
     /// Moves a bounded number of bytes towards the front of the file and cuts its end. Where the
     /// disk has no space for it, the next step is to wait.
-    fn vacuum(&mut self) -> Result<BackendResult, Error> {
+    fn vacuum(&mut self, bytes: usize) -> Result<BackendResult, Error> {
         fail_point!("defragBeforeCopy", if !self.vacuuming);
-        let next = match self.db.vacuum_step(VACUUM_STEP_BYTES) {
+        let next = match self.db.vacuum_step(bytes) {
             Ok(step) => step.next,
             Err(error) if error.is_storage_full() => VacuumNext::Wait,
             Err(error) => return Err(quorate_store::Error::from(error).into()),

@@ -224,7 +224,7 @@ impl Cluster {
                             process.committed_index = frozen.index;
                         }
                         CommitJob::Replace { index, .. } => process.committed_index = *index,
-                        CommitJob::Vacuum => {}
+                        CommitJob::Vacuum(_) => {}
                     }
                 }
             }

@@ -97,11 +97,12 @@ fn free_pages_at_the_end_are_found_and_removed() {
     list.add(8, 4);
     assert_eq!(list.free_tail_start(12), 8);
     assert_eq!(list.free_tail_start(13), 13);
-    assert!(list.has_run(4, 12, None) && !list.has_run(4, 11, None));
-    assert!(!list.has_run(5, 99, None) && !list.has_run(4, 2, None));
-    assert!(list.has_run(2, 12, Some((8, 2))) && !list.has_run(3, 12, Some((8, 2))));
-    assert!(list.has_run(3, 12, Some((11, 9))) && !list.has_run(3, 12, Some((10, 1))));
-    assert!(list.has_run(4, 12, Some((12, 9))) && list.has_run(4, 12, Some((2, 6))));
+    let allocated = |len, avoid| {
+        list.clone()
+            .without(Some(avoid), |list| list.allocate(len, 12))
+    };
+    assert_eq!([allocated(3, (8, 2)), allocated(3, (10, 1))], [None; 2]);
+    assert_eq!([allocated(3, (11, 9)), allocated(4, (2, 6))], [Some(8); 2]);
     assert!(list.is_free(9, 3) && !list.is_free(9, 4) && !list.is_free(7, 2));
     let mut carved = list.clone();
     assert_eq!(carved.take_free_of(3, 6), [(5, 1), (8, 1)]);

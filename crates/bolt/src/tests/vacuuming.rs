@@ -322,3 +322,16 @@ fn readers_in_other_threads_see_exactly_their_state() {
     assert_eq!(contents(&db.begin_read()), model);
     assert_sound(&db);
 }
+
+#[test]
+fn a_step_moves_as_many_large_values_as_its_budget_allows() {
+    let db = open(&disk(), 4096);
+    fill(&db, 0..2_000, 12_000);
+    delete(&db, (0..2_000).step_by(2));
+    let before = db.txid();
+    vacuum(&db, 1 << 20);
+    assert!(db.txid() - before < 40, "{} commits", db.txid() - before);
+    assert!(db.size() < fresh_size(&db) * 102 / 100);
+    assert_keys(&db, (1..2_000).step_by(2), 12_000);
+    assert_sound(&db);
+}

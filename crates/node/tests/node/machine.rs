@@ -198,7 +198,7 @@ impl Machine {
             _ => self.commit_jobs.len(),
         };
         if self.commit_jobs.is_empty() && self.vacuums && self.random.below(8) == 0 {
-            self.member.run_commit_job(CommitJob::Vacuum)?;
+            self.member.run_commit_job(CommitJob::Vacuum(256 << 10))?;
         }
         let mut busy = count < self.commit_jobs.len();
         for job in self.commit_jobs.drain(..count) {

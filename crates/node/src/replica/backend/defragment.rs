@@ -12,6 +12,10 @@ use crate::{CommitJob, Note};
 use quorate_bolt::VacuumNext;
 use quorate_store::commit::Committed;
 
+/// Bytes that a step moves while nothing else is written.
+const STEP_BYTES: usize = 8 << 20;
+/// Bytes that a step moves beside writes, whose syncs wait for the same disk.
+const BUSY_STEP_BYTES: usize = 256 << 10;
 /// Pause before the vacuum looks again whether readers of older states are gone, in milliseconds.
 const READERS_PAUSE_MS: u64 = 5;
 /// Time after which the operator is told that it waits for them, in milliseconds.
@@ -113,7 +117,10 @@ impl<T> Replica<T> {
             && vacuum.resume_ms <= self.now_ms
         {
             vacuum.stepping = true;
-            self.outbox.commit.push(CommitJob::Vacuum);
+            // Entries that wait for a backend commit are recent ones: the log is in use.
+            let is_busy = self.store.pending().entries > 0 || self.proposals.len() > 0;
+            let bytes = if is_busy { BUSY_STEP_BYTES } else { STEP_BYTES };
+            self.outbox.commit.push(CommitJob::Vacuum(bytes));
         }
     }
 }
