@@ -289,9 +289,9 @@ impl Cluster {
         let view = self.machines[slot].running().view.clone();
         // Short answers and long ones are made in different ways.
         let mut encoded = Vec::new();
-        let answer = match short_range(&view, &request, None, INLINE, &mut encoded) {
+        let answer = match short_range(&view, &request, INLINE, &mut encoded) {
             Ok(Some(summary)) => Ok(summary),
-            Ok(None) => range(&view, &request, None).map(|(summary, kvs)| {
+            Ok(None) => range(&view, &request).map(|(summary, kvs)| {
                 encoded = wire::bytes_of(kvs);
                 summary
             }),

@@ -284,7 +284,7 @@ impl Cluster {
     fn held(&mut self, slot: usize, at: i64) -> Result<Vec<Kv>, Violation> {
         let view = self.machines[slot].running().replica.view().clone();
         let request = wire::range_of(&all_keys(), at);
-        let (_, kvs) = range(&view, &request, None).map_err(|error| Violation {
+        let (_, kvs) = range(&view, &request).map_err(|error| Violation {
             oracle: agreement::NAME,
             what: format!("member {slot} cannot read revision {at}: {error}"),
         })?;

@@ -24,6 +24,7 @@ pub mod legacy_tree;
 pub mod membership;
 pub mod mvcc;
 pub mod open;
+mod page_counts;
 pub mod quota;
 pub mod range;
 pub mod revision;

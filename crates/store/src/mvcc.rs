@@ -35,6 +35,7 @@ pub struct Mvcc {
     pub untold: Vec<Row>,
     /// What was done since somebody last took note.
     pub operations: Operations,
+    pub(crate) page_counts: std::sync::Arc<crate::page_counts::PageCounts>,
 }
 
 /// Operations on keys, counted as etcd's metrics count them.
@@ -87,6 +88,7 @@ impl Mvcc {
             revision,
             compact_revision: self.compact_revision,
             rows: RowReader::new(self.rows.snapshot(), &self.frozen, &self.file)?,
+            page_counts: None,
         })
     }
 

@@ -239,6 +239,7 @@ fn restore(db: &Db, rows: &Rows, config: Config) -> Result<Store, Error> {
             compact_revision: finished,
             untold: Vec::new(),
             operations: Operations::default(),
+            page_counts: Arc::default(),
         },
         lessor,
         edits: Edits::default(),

@@ -6,7 +6,12 @@
 //! takes them. What needs decoding: sorts, revision filters, and `keys_only` sorted by VALUE.
 //! `keys_only` otherwise is answered from the index alone, hence without a lease, as etcd 3.7 does.
 //!
+//! One function selects the key-values for all of them, and gives each to a sink: bytes, or a message.
 //! `count` ignores limit and filters; with filters or a sort, `limit` applies after them.
+
+mod splice;
+
+pub use splice::{Kvs, Splice};
 
 use crate::Error;
 use crate::answer_room::AnswerRoom;
@@ -15,11 +20,11 @@ use crate::keyvalue::KeyValueRef;
 use crate::revision::{Revision, RowKey};
 use crate::view::{self, Located, RowReader, Source, View};
 use bytes::Bytes;
-use prost::encoding::{encode_varint, encoded_len_varint};
+use prost::encoding::encode_varint;
 use quorate_api as api;
 use quorate_api::etcdserverpb::range_request::{SortOrder, SortTarget};
 use quorate_api::etcdserverpb::{RangeRequest, RangeResponse};
-use quorate_bolt::Extent;
+use splice::{KVS_FIELD, put_kvs_field};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -88,127 +93,6 @@ pub struct Summary {
     pub count: i64,
 }
 
-/// The `kvs` of an answer, each with its field key and length.
-pub enum Kvs {
-    /// In full.
-    Encoded(Vec<u8>),
-    /// To be taken from the view.
-    Spliced(Splice),
-}
-
-/// Stored key-values, taken from their view in bounded chunks.
-pub struct Splice {
-    view: Arc<View>,
-    items: Vec<Item>,
-    /// Values that are not in the file yet.
-    memory: Vec<Bytes>,
-    next: usize,
-    left: u64,
-}
-
-/// Where a value is: in the file, or (by its place) among those in memory. Sixteen bytes, since there
-/// can be very many.
-struct Item {
-    offset: u64,
-    len: u32,
-    in_file: bool,
-}
-
-/// Field 2 of a RangeResponse, length-delimited.
-const KVS_FIELD: u8 = 2 << 3 | 2;
-
-fn kvs_field_len(len: usize) -> u64 {
-    (1 + encoded_len_varint(len as u64) + len) as u64
-}
-
-fn put_kvs_field(out: &mut Vec<u8>, stored: &[u8]) {
-    out.reserve(kvs_field_len(stored.len()) as usize);
-    out.push(KVS_FIELD);
-    encode_varint(stored.len() as u64, out);
-    out.extend_from_slice(stored);
-}
-
-impl Splice {
-    /// The live keys at `at`, up to `limit`; whether there are more. `expected`: how many there will
-    /// be, about, so that their places are reserved at once.
-    fn collect(
-        view: &Arc<View>,
-        keys: &Keys<'_>,
-        at: i64,
-        limit: Option<usize>,
-        expected: usize,
-    ) -> Result<(Splice, bool), Error> {
-        let rows = view.rows()?;
-        let mut splice = Splice {
-            view: view.clone(),
-            items: Vec::with_capacity(expected),
-            memory: Vec::new(),
-            next: 0,
-            left: 0,
-        };
-        let mut more = false;
-        visit_live(&view.root, keys, at, |key| {
-            if limit == Some(splice.items.len()) {
-                more = true;
-                return Ok(false);
-            }
-            splice.push(rows.locate(key.revision)?);
-            Ok(true)
-        })?;
-        Ok((splice, more))
-    }
-
-    fn push(&mut self, value: Located<'_>) {
-        let item = match value {
-            Located::File(extent) => Item {
-                offset: extent.offset,
-                len: extent.len,
-                in_file: true,
-            },
-            Located::Memory(value) => {
-                self.memory.push(value.clone());
-                Item {
-                    offset: self.memory.len() as u64 - 1,
-                    len: u32::try_from(value.len()).expect("a value fits a log entry"),
-                    in_file: false,
-                }
-            }
-        };
-        self.left += kvs_field_len(item.len as usize);
-        self.items.push(item);
-    }
-
-    /// Bytes still to come.
-    pub fn left(&self) -> u64 {
-        self.left
-    }
-
-    /// About `budget` bytes more (at least one key-value); `None` at the end.
-    pub fn next_chunk(&mut self, budget: usize) -> Option<Bytes> {
-        if self.next == self.items.len() {
-            assert_eq!(self.left, 0, "the lengths were summed over the same rows");
-            return None;
-        }
-        let mut out = Vec::with_capacity(budget.min(self.left as usize));
-        while let Some(item) = self.items.get(self.next) {
-            let len = item.len as usize;
-            if !out.is_empty() && out.len() + len + 11 > budget {
-                break;
-            }
-            let stored = if item.in_file {
-                let (offset, len) = (item.offset, item.len);
-                self.view.file.value_at(Extent { offset, len })
-            } else {
-                &self.memory[item.offset as usize][..]
-            };
-            put_kvs_field(&mut out, stored);
-            self.next += 1;
-        }
-        self.left -= out.len() as u64;
-        Some(out.into())
-    }
-}
-
 /// How much an answer may hold to be given at once, on the caller's thread.
 #[derive(Clone, Copy, Debug)]
 pub struct Inline {
@@ -219,22 +103,21 @@ pub struct Inline {
 }
 
 /// Answers a range that is small: appends its key-values to `out`. `None` where it is larger than `inline`
-/// allows. `counted` is a root of the asked revision, where one was kept.
+/// allows.
 pub fn short_range(
     view: &View,
     request: &RangeRequest,
-    counted: Option<&Root>,
     inline: Inline,
     out: &mut Vec<u8>,
 ) -> Result<Option<Summary>, Error> {
     let source = view.source()?;
     let at = resolve_revision(request.revision, source.revision, source.compact_revision)?;
-    if !looks_at_few(&source, request, at, counted, inline.keys) {
+    if !looks_at_few(&source, request, at, inline.keys) {
         return Ok(None);
     }
     let out_max = out.len() + inline.bytes;
     let mut fits = true;
-    let summary = select(&source, request, at, counted, |found| {
+    let summary = answer(&source, request, at, |found| {
         fits = out.len() + found.len() <= out_max;
         if fits {
             found.put(out);
@@ -247,17 +130,13 @@ pub fn short_range(
 /// Whether the answer to a range takes a look at no more than `most` keys of the index. Deleted keys count, and
 /// so do keys that are newer than the asked revision: they cost a look, too, and there can be millions of them
 /// where hardly any key exists.
-fn looks_at_few(
-    source: &Source<'_>,
-    request: &RangeRequest,
-    at: i64,
-    counted: Option<&Root>,
-    most: u64,
-) -> bool {
+fn looks_at_few(source: &Source<'_>, request: &RangeRequest, at: i64, most: u64) -> bool {
     let Keys::Range(start, end) = Keys::new(&request.key, &request.range_end) else {
         return true;
     };
-    let counts_cheaply = at == source.revision || counted.is_some();
+    let bookmark = || source.page_counts?.before(at, KeyRange { start, end });
+    let counts_cheaply =
+        at == source.revision || bookmark().is_some_and(|mark| mark.start == start);
     if request.count_only && counts_cheaply {
         return true;
     }
@@ -277,45 +156,22 @@ fn looks_at_few(
 }
 
 /// Answers a range of any length.
-pub fn range(
-    view: &Arc<View>,
-    request: &RangeRequest,
-    counted: Option<&Root>,
-) -> Result<(Summary, Kvs), Error> {
+pub fn range(view: &Arc<View>, request: &RangeRequest) -> Result<(Summary, Kvs), Error> {
     let source = view.source()?;
     let at = resolve_revision(request.revision, source.revision, source.compact_revision)?;
-    if is_plain(request) && !request.keys_only && !request.count_only {
-        return splice(view, request, at, counted);
-    }
-    let mut fields = Vec::new();
-    let summary = select(&source, request, at, counted, |found| {
-        found.put(&mut fields);
+    // The number of keys at the newest revision costs nothing, and is near enough.
+    let newest = count(
+        &source,
+        &Keys::new(&request.key, &request.range_end),
+        source.revision,
+    );
+    let expected = limit_of(request).unwrap_or(usize::MAX).min(newest as usize);
+    let mut kvs = Kvs::Encoded(Vec::new());
+    let summary = answer(&source, request, at, |found| {
+        kvs.push(&found, view, expected);
         Ok(true)
     })?;
-    Ok((summary, Kvs::Encoded(fields)))
-}
-
-/// Answers a plain range: places first, bytes as the receiver takes them.
-fn splice(
-    view: &Arc<View>,
-    request: &RangeRequest,
-    at: i64,
-    counted: Option<&Root>,
-) -> Result<(Summary, Kvs), Error> {
-    let keys = Keys::new(&request.key, &request.range_end);
-    let limit = limit_of(request);
-    let total = || count(&view.root, &keys, at, view.revision, counted);
-    let expected = match limit {
-        _ if at != view.revision => 0,
-        Some(limit) => limit.min(total() as usize),
-        None => total() as usize,
-    };
-    let (splice, more) = Splice::collect(view, &keys, at, limit, expected)?;
-    let count = match more {
-        true => total(),
-        false => splice.items.len() as i64,
-    };
-    Ok((Summary { more, count }, Kvs::Spliced(splice)))
+    Ok((summary, kvs))
 }
 
 fn limit_of(request: &RangeRequest) -> Option<usize> {
@@ -347,7 +203,7 @@ pub fn range_message(
         return Ok(response);
     }
     let at = resolve_revision(request.revision, source.revision, source.compact_revision)?;
-    let summary = select(source, request, at, None, |found| {
+    let summary = answer(source, request, at, |found| {
         response.kvs.extend(room.copy(&found.decode()?));
         Ok(room.is_open())
     })?;
@@ -356,93 +212,112 @@ pub fn range_message(
     Ok(response)
 }
 
-/// One chunk of a RangeStream: up to `limit` plain or keys-only key-values at `at` from `start` on.
-pub struct StreamChunk {
-    /// Field-encoded kvs.
-    pub fields: Vec<u8>,
-    /// How many.
-    pub returned: usize,
-    /// The last key of the chunk, where keys are left behind it.
-    pub more_after: Option<Vec<u8>>,
+/// A RangeStream: reads a range at one revision in chunks, each from any view that has the revision.
+pub struct Chunks {
+    /// Its `key` is the start of the next chunk, and its `revision` is set by the first chunk.
+    request: RangeRequest,
+    /// The number of keys in the range, if a limit makes it necessary to count them.
+    count: Option<i64>,
+    /// The number of key-values in the chunks so far.
+    sent: usize,
 }
 
-/// Reads the next chunk of a RangeStream: at most `limit` keys, and about `bytes` bytes. Of the
-/// request, only what it says about order and values counts.
-pub fn stream_chunk(
-    view: &View,
-    keys: &Keys<'_>,
-    request: &RangeRequest,
-    at: i64,
-    limit: u64,
-    bytes: usize,
-) -> Result<StreamChunk, Error> {
-    let rows = view.rows()?;
-    let mut chunk = StreamChunk {
-        fields: Vec::new(),
-        returned: 0,
-        more_after: None,
-    };
-    let (mut last, mut read_bytes) = (Vec::new(), 0);
-    // In an order of their own, they are encoded once all of them are there.
-    let mut to_sort = needs_sort(request).then(Vec::new);
-    let found = visit_live(&view.root, keys, at, |key| {
-        if chunk.returned as u64 == limit || (chunk.returned > 0 && read_bytes >= bytes) {
-            chunk.more_after = Some(std::mem::take(&mut last));
-            return Ok(false);
-        }
-        if let Some(kvs) = &mut to_sort {
-            let stored = rows.put(key.revision)?;
-            read_bytes += stored.len();
-            kvs.push(rows.key_value(key.revision)?);
-        } else {
-            key.find(&rows, request.keys_only)?.put(&mut chunk.fields);
-            read_bytes = chunk.fields.len();
-        }
-        chunk.returned += 1;
-        last.clear();
-        last.extend_from_slice(key.key);
-        Ok(true)
-    });
-    found?;
-    if let Some(mut kvs) = to_sort {
-        sort(&mut kvs, request);
-        strip_values(&mut kvs, request);
-        for kv in kvs {
-            Found::Decoded(kv).put(&mut chunk.fields);
+impl Chunks {
+    /// The request has no filters and the default order.
+    pub fn new(request: RangeRequest) -> Chunks {
+        Chunks {
+            request,
+            count: None,
+            sent: 0,
         }
     }
-    Ok(chunk)
+
+    /// The next at most `keys` key-values, of about `bytes` bytes. The last chunk comes with the summary.
+    pub fn next(
+        &mut self,
+        view: &Arc<View>,
+        keys: usize,
+        bytes: usize,
+    ) -> Result<(Bytes, Option<Summary>), Error> {
+        let source = view.source()?;
+        let at = resolve_revision(
+            self.request.revision,
+            source.revision,
+            source.compact_revision,
+        )?;
+        self.request.revision = at;
+        let request = &self.request;
+        let rest = Keys::new(&request.key, &request.range_end);
+        if request.count_only {
+            let (more, count) = (false, count(&source, &rest, at));
+            return Ok((Bytes::new(), Some(Summary { more, count })));
+        }
+        let left = limit_of(request).unwrap_or(usize::MAX) - self.sent;
+        let mut kvs = Kvs::Encoded(Vec::new());
+        let read = select(&source, request, at, keys.min(left), bytes, |found| {
+            kvs.push(&found, view, 0);
+            Ok(true)
+        })?;
+        self.sent += read.keys;
+        // The first chunk counts, since the revision may still be the newest one.
+        if read.more_after.is_some() && limit_of(request).is_some() {
+            self.count.get_or_insert_with(|| count(&source, &rest, at));
+        }
+        let count = self.count.unwrap_or(self.sent as i64);
+        let more = read.more_after.is_some();
+        match read.more_after {
+            Some(last) if read.keys < left => {
+                self.request.key = [last, b"\0"].concat().into();
+                return Ok((kvs.into_bytes(), None));
+            }
+            Some(last) => add_bookmark(&source, &rest, at, last, count - self.sent as i64),
+            None => {}
+        }
+        Ok((kvs.into_bytes(), Some(Summary { more, count })))
+    }
 }
 
-/// Number of live keys at `at`.
-pub fn count(root: &Root, keys: &Keys<'_>, at: i64, current: i64, counted: Option<&Root>) -> i64 {
-    match *keys {
-        Keys::One(key) => i64::from(
-            root.get(key)
-                .is_some_and(|entry| entry.live_at(at).is_some()),
-        ),
-        Keys::Range(start, end) => {
-            let range = KeyRange { start, end };
-            if at == current {
-                return root.count(range) as i64;
-            }
-            if let Some(counted) = counted {
-                return counted.count(range) as i64;
-            }
-            let mut n = 0;
-            let _ = root.walk::<()>(range, |_, entry| {
-                n += i64::from(entry.live_at(at).is_some());
-                ControlFlow::Continue(())
-            });
-            n
-        }
+/// The number of keys that are live at `at`.
+fn count(source: &Source<'_>, keys: &Keys<'_>, at: i64) -> i64 {
+    let one_by_one = |keys: &Keys<'_>| {
+        let mut count = 0;
+        let counted = visit_live(source.root, keys, at, |_| {
+            count += 1;
+            Ok(true)
+        });
+        counted.map(|()| count).expect("counting reads no row")
+    };
+    let Keys::Range(start, end) = *keys else {
+        return one_by_one(keys);
+    };
+    let range = KeyRange { start, end };
+    if at == source.revision {
+        return source.root.count(range) as i64;
+    }
+    match source
+        .page_counts
+        .and_then(|counts| counts.before(at, range))
+    {
+        Some(mark) => mark.count - one_by_one(&Keys::Range(&mark.start, Some(start))),
+        None => one_by_one(keys),
+    }
+}
+
+/// Notes for the next page that `count` of the keys follow the key `last`.
+fn add_bookmark(source: &Source<'_>, keys: &Keys<'_>, at: i64, last: &[u8], count: i64) {
+    if let (Some(counts), Keys::Range(_, end)) = (source.page_counts, keys) {
+        counts.add(at, last, *end, count);
     }
 }
 
 /// A key-value that a range has found.
 enum Found<'a> {
     /// As it is stored at this revision, which is how it is sent.
-    Stored(Revision, &'a [u8]),
+    Stored {
+        revision: Revision,
+        place: Located<'a>,
+        stored: &'a [u8],
+    },
     /// Made of the index alone, or read to be sorted or filtered.
     Decoded(KeyValueRef<'a>),
 }
@@ -450,7 +325,7 @@ enum Found<'a> {
 impl<'a> Found<'a> {
     fn len(&self) -> usize {
         match self {
-            Found::Stored(_, stored) => stored.len(),
+            Found::Stored { stored, .. } => stored.len(),
             Found::Decoded(kv) => kv.encoded_len(),
         }
     }
@@ -458,7 +333,7 @@ impl<'a> Found<'a> {
     /// Appends it as a field of a RangeResponse.
     fn put(&self, out: &mut Vec<u8>) {
         match self {
-            Found::Stored(_, stored) => put_kvs_field(out, stored),
+            Found::Stored { stored, .. } => put_kvs_field(out, stored),
             Found::Decoded(kv) => {
                 out.push(KVS_FIELD);
                 encode_varint(kv.encoded_len() as u64, out);
@@ -469,7 +344,9 @@ impl<'a> Found<'a> {
 
     fn decode(self) -> Result<KeyValueRef<'a>, Error> {
         match self {
-            Found::Stored(revision, stored) => {
+            Found::Stored {
+                revision, stored, ..
+            } => {
                 let tombstone = false;
                 view::decode(
                     RowKey {
@@ -515,7 +392,15 @@ impl<'e> LiveKey<'e> {
     fn find(&self, rows: &RowReader<'e>, keys_only: bool) -> Result<Found<'e>, Error> {
         Ok(match keys_only {
             true => Found::Decoded(self.index_kv(rows)?),
-            false => Found::Stored(self.revision, rows.put(self.revision)?),
+            false => {
+                let (revision, place) = (self.revision, rows.locate(self.revision)?);
+                let stored = rows.at(place);
+                Found::Stored {
+                    revision,
+                    place,
+                    stored,
+                }
+            }
         })
     }
 }
@@ -565,64 +450,82 @@ fn visit_live<'e>(
 
 /// Gives `take` the key-values that a request asks for, in its order, until it says false: then the summary is
 /// of no use.
+fn answer<'a>(
+    source: &Source<'a>,
+    request: &'a RangeRequest,
+    at: i64,
+    mut take: impl FnMut(Found<'a>) -> Result<bool, Error>,
+) -> Result<Summary, Error> {
+    let keys = Keys::new(&request.key, &request.range_end);
+    if request.count_only {
+        let (more, count) = (false, count(source, &keys, at));
+        return Ok(Summary { more, count });
+    }
+    // A sort without an order (ascending) is of the first `limit + 1` keys alone, as in etcd; any other sort
+    // and each filter is of all.
+    let limit = limit_of(request).unwrap_or(usize::MAX);
+    let keys_max = match is_default_order(request) && !has_filters(request) {
+        true => limit.saturating_add(usize::from(needs_sort(request))),
+        false => usize::MAX,
+    };
+    let mut offered = 0;
+    let read = select(source, request, at, keys_max, usize::MAX, |found| {
+        offered += 1;
+        Ok(offered <= limit && take(found)?)
+    })?;
+    let Some(last) = read.more_after else {
+        let (more, count) = (offered > limit, read.keys as i64);
+        return Ok(Summary { more, count });
+    };
+    let count = count(source, &keys, at);
+    add_bookmark(source, &keys, at, last, count - read.keys as i64);
+    Ok(Summary { more: true, count })
+}
+
+/// How much of a range [`select`] has read.
+struct Read<'a> {
+    keys: usize,
+    /// The last key that was read, if others follow it.
+    more_after: Option<&'a [u8]>,
+}
+
+/// Reads the first `keys_max` keys of a request's range, or as many as have about `bytes_max` bytes. Gives them
+/// to `take`, filtered and sorted as the request asks, until it says false.
 fn select<'a>(
     source: &Source<'a>,
     request: &'a RangeRequest,
     at: i64,
-    counted: Option<&Root>,
+    keys_max: usize,
+    bytes_max: usize,
     mut take: impl FnMut(Found<'a>) -> Result<bool, Error>,
-) -> Result<Summary, Error> {
-    let keys = Keys::new(&request.key, &request.range_end);
-    let total = || count(source.root, &keys, at, source.revision, counted);
-    if request.count_only {
-        return Ok(Summary {
-            more: false,
-            count: total(),
-        });
-    }
-    let limit = limit_of(request).unwrap_or(usize::MAX);
-    if is_plain(request) {
-        let (mut taken, mut more) = (0, false);
-        visit_live(source.root, &keys, at, |key| {
-            if taken == limit {
-                more = true;
-                return Ok(false);
-            }
-            taken += 1;
-            take(key.find(&source.rows, request.keys_only)?)
-        })?;
-        let count = if more { total() } else { taken as i64 };
-        return Ok(Summary { more, count });
-    }
-
-    // Read, then filtered, sorted and cut. A sort without an order (ascending) is of the first
-    // `limit + 1` keys alone, as in etcd; any other is of all.
-    let early = is_default_order(request) && !has_filters(request);
-    let most = match early {
-        true => limit.saturating_add(1),
-        false => usize::MAX,
-    };
-    let mut kvs = Vec::new();
-    visit_live(source.root, &keys, at, |key| {
-        kvs.push(source.rows.key_value(key.revision)?);
-        Ok(kvs.len() < most)
+) -> Result<Read<'a>, Error> {
+    let (range, is_plain) = (
+        Keys::new(&request.key, &request.range_end),
+        is_plain(request),
+    );
+    let (mut keys, mut bytes, mut last, mut more_after) = (0, 0, None, None);
+    let mut decoded = Vec::new();
+    visit_live(source.root, &range, at, |key| {
+        if keys == keys_max || bytes >= bytes_max {
+            more_after = last;
+            return Ok(false);
+        }
+        let found = key.find(&source.rows, is_plain && request.keys_only)?;
+        (keys, bytes, last) = (keys + 1, bytes + found.len(), Some(key.key));
+        if is_plain {
+            return take(found);
+        }
+        decoded.extend(Some(found.decode()?).filter(|kv| passes_filters(kv, request)));
+        Ok(true)
     })?;
-    let count = if kvs.len() == most {
-        total()
-    } else {
-        kvs.len() as i64
-    };
-    kvs.retain(|kv| passes_filters(kv, request));
-    sort(&mut kvs, request);
-    let more = kvs.len() > limit;
-    kvs.truncate(limit);
-    strip_values(&mut kvs, request);
-    for kv in kvs {
+    sort(&mut decoded, request);
+    strip_values(&mut decoded, request);
+    for kv in decoded {
         if !take(Found::Decoded(kv))? {
             break;
         }
     }
-    Ok(Summary { more, count })
+    Ok(Read { keys, more_after })
 }
 
 /// Takes away what `keys_only` does not want. The lease goes, too, unless the sort is by value: then

@@ -440,6 +440,7 @@ impl Store {
             hashes: self.hashes.clone(),
             sizes: self.sizes,
             quota: self.quota,
+            page_counts: self.mvcc.page_counts.clone(),
             storage_version: self.storage_version.clone(),
         })
     }

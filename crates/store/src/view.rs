@@ -11,6 +11,7 @@ use crate::hash::StoredHashes;
 use crate::index::Root;
 use crate::keyvalue::KeyValueRef;
 use crate::membership::Membership;
+use crate::page_counts::PageCounts;
 use crate::quota::Quota;
 use crate::revision::{Revision, RowKey};
 use crate::rows::{Row, Snapshot};
@@ -53,6 +54,8 @@ pub struct View {
     pub quota: Quota,
     /// The version of the file's layout, where it is recorded.
     pub storage_version: Option<Arc<str>>,
+    /// Shared by all views of a store.
+    pub(crate) page_counts: Arc<PageCounts>,
 }
 
 /// What a read works on: a view's, or the writer's in the middle of a transaction.
@@ -65,12 +68,15 @@ pub struct Source<'a> {
     pub compact_revision: i64,
     /// Where the rows are.
     pub rows: RowReader<'a>,
+    /// `None` for the writer, whose newest revision is not complete.
+    pub(crate) page_counts: Option<&'a PageCounts>,
 }
 
 /// Finds rows by revision in the lists and the file.
 pub struct RowReader<'a> {
     live: &'a Snapshot,
     frozen: &'a Snapshot,
+    file: &'a ReadTx,
     bucket: Option<Bucket<'a>>,
 }
 
@@ -82,6 +88,7 @@ impl View {
             revision: self.revision,
             compact_revision: self.compact_revision,
             rows: self.rows()?,
+            page_counts: Some(&self.page_counts),
         })
     }
 
@@ -101,6 +108,7 @@ impl<'a> RowReader<'a> {
         Ok(RowReader {
             live,
             frozen,
+            file,
             bucket: file.bucket(KEY_BUCKET)?,
         })
     }
@@ -142,6 +150,14 @@ impl<'a> RowReader<'a> {
             None => None,
         };
         found.map(Located::File).ok_or_else(|| missing(&key))
+    }
+
+    /// The stored bytes at a place that [`RowReader::locate`] has returned.
+    pub fn at(&self, place: Located<'a>) -> &'a [u8] {
+        match place {
+            Located::File(extent) => self.file.value_at(extent),
+            Located::Memory(value) => value,
+        }
     }
 
     fn in_memory(&self, revision: Revision) -> Option<&'a Row> {
@@ -212,6 +228,7 @@ impl<'a> RowReader<'a> {
 }
 
 /// Where a row's stored bytes are.
+#[derive(Clone, Copy)]
 pub enum Located<'a> {
     /// In the file.
     File(Extent),

@@ -39,16 +39,15 @@ use quorate_api::entry::{self, Carried};
 use quorate_api::etcdserverpb::CompactionRequest;
 use quorate_node::ids::RequestIds;
 use quorate_node::replica::{HeldAnswers, Input};
-use quorate_node::store::index::Root;
 use quorate_node::store::watch::Inbox;
 use quorate_node::store::{Answer, View};
 use quorate_node::{Proposal, ProposalKind, Replica, Reply};
 use replica_loop::Mail;
 use std::cell::RefCell;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Called with the member's reply on its loop, so it must be brief.
@@ -94,7 +93,6 @@ pub struct Shared {
     cluster_id: u64,
     data_dir: String,
     started: Instant,
-    roots: Mutex<KeptRoots>,
     /// Encodes large answers to writes. Long reads are not before them: the member waits with further entries
     /// while too many answers are not encoded.
     large_answers: Arc<ReadPool>,
@@ -339,31 +337,11 @@ impl Handle {
         let stop = Waiter::Then(Box::new(move |_, _| shared.replica.tell(Mail::Stop)));
         self.shared.replica.tell(Mail::Input(Input::Commit(stop)));
     }
-
-    /// Keeps the index of a view for a while: a client that reads page by page asks for the same
-    /// revision again, and each answer has the count.
-    pub fn keep_root(&self, view: &View) {
-        let now_ms = self.now_ms();
-        self.shared.roots().keep(view, now_ms);
-    }
-
-    /// The index at this revision, if it was kept.
-    pub fn kept_root(&self, revision: i64) -> Option<Root> {
-        if revision <= 0 {
-            return None;
-        }
-        let now_ms = self.now_ms();
-        self.shared.roots().find(revision, now_ms)
-    }
 }
 
 impl Shared {
     fn now_ms(&self) -> u64 {
         self.started.elapsed().as_millis() as u64
-    }
-
-    fn roots(&self) -> std::sync::MutexGuard<'_, KeptRoots> {
-        self.roots.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The time until `due_ms`; endless if nothing is due.
@@ -449,52 +427,6 @@ impl Drop for AnswersToEncode {
     fn drop(&mut self) {
         if self.held.give_back() {
             self.shared.replica.tell(Mail::Input(Input::Wake));
-        }
-    }
-}
-
-/// Indexes at revisions for which clients read page by page, to count at these revisions.
-#[derive(Default)]
-pub struct KeptRoots {
-    kept: VecDeque<(i64, u64, Root)>,
-}
-
-/// Most indexes that are kept.
-const ROOTS: usize = 64;
-/// How long an index is kept after its last use.
-const ROOT_MS: u64 = 60_000;
-/// Most bytes that the kept indexes may hold besides the newest one.
-const ROOTS_BYTES: usize = 32 * 1024 * 1024;
-/// The bytes that one write copies, about: a leaf of the index and the nodes above it. Copies share long keys.
-const COPIED_BYTES: usize = 8 * 1024;
-
-impl KeptRoots {
-    fn keep(&mut self, view: &View, now_ms: u64) {
-        self.kept
-            .retain(|(revision, _, _)| *revision != view.revision);
-        self.kept
-            .push_back((view.revision, now_ms, view.root.clone()));
-        self.expire(view.revision, now_ms);
-    }
-
-    fn find(&mut self, revision: i64, now_ms: u64) -> Option<Root> {
-        let newest = self.kept.back()?.0;
-        self.expire(newest, now_ms);
-        let found = self
-            .kept
-            .iter_mut()
-            .find(|(kept, _, _)| *kept == revision)?;
-        found.1 = now_ms;
-        Some(found.2.clone())
-    }
-
-    fn expire(&mut self, newest: i64, now_ms: u64) {
-        self.kept.retain(|(revision, since, _)| {
-            let held = (newest - revision).unsigned_abs() as usize * COPIED_BYTES;
-            since + ROOT_MS > now_ms && held <= ROOTS_BYTES
-        });
-        while self.kept.len() > ROOTS {
-            self.kept.pop_front();
         }
     }
 }

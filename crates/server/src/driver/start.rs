@@ -145,7 +145,6 @@ fn handle_of(booted: &mut Booted<Waiter>, settings: &Settings) -> io::Result<Han
         cluster_id,
         data_dir: settings.directories.data.display().to_string(),
         started: Instant::now(),
-        roots: Default::default(),
         large_answers: Arc::new(ReadPool::new("answer", 1, READS_MAX)?),
     });
     shared

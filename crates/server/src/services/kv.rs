@@ -267,19 +267,15 @@ impl Reader {
     /// Answers a short range. Returns `None` if the range is too long for a connection's thread.
     fn short_range(&self, request: &RangeRequest) -> Result<Option<Body>, Status> {
         let view = self.member.borrow_view();
-        let kept = self.member.kept_root(request.revision);
         // A short range is measured only with `--metrics=extensive`.
         let began = METRICS.is_extensive().then(Instant::now);
         let mut answer = Vec::with_capacity(SHORT_ANSWER_BYTES);
         put_header(&mut answer, &self.header(view.revision));
-        let outcome = short_range(&view, request, kept.as_ref(), INLINE, &mut answer);
+        let outcome = short_range(&view, request, INLINE, &mut answer);
         let Some(outcome) = outcome.transpose() else {
             return Ok(None);
         };
         let summary = observe(began, outcome)?;
-        if summary.more {
-            self.member.keep_root(&view);
-        }
         put_summary(&mut answer, summary);
         Ok(Some(Body::Whole(answer.into())))
     }
@@ -287,34 +283,20 @@ impl Reader {
     /// Answers a range of any length.
     fn long_range(&self, request: &RangeRequest, client: PeerAddress) -> Result<Body, Status> {
         let view = self.member.view();
-        let kept = self.member.kept_root(request.revision);
         let began = Instant::now();
-        let (summary, kvs) = observe(Some(began), range(&view, request, kept.as_ref()))?;
-        if summary.more {
-            self.member.keep_root(&view);
-        }
+        let (summary, kvs) = observe(Some(began), range(&view, request))?;
         let mut head = Vec::with_capacity(64);
         put_header(&mut head, &self.header(view.revision));
         Ok(match kvs {
-            Kvs::Encoded(kvs) if kvs.len() <= SPLICE_CHUNK_BYTES => {
-                head.extend_from_slice(&kvs);
-                put_summary(&mut head, summary);
-                Body::Whole(head.into())
-            }
-            Kvs::Encoded(kvs) => {
-                let mut tail = Vec::new();
-                put_summary(&mut tail, summary);
-                Body::Parts(vec![head.into(), kvs.into(), tail.into()])
+            Kvs::Spliced(splice) if splice.left() as usize > SPLICE_CHUNK_BYTES => {
+                self.splice(head, splice, summary, client)
             }
             // Copying a few values costs less than to keep a view of the database.
-            Kvs::Spliced(mut splice) if splice.left() as usize <= SPLICE_CHUNK_BYTES => {
-                while let Some(kvs) = splice.next_chunk(SPLICE_CHUNK_BYTES) {
-                    head.extend_from_slice(&kvs);
-                }
-                put_summary(&mut head, summary);
-                Body::Whole(head.into())
+            kvs => {
+                let mut tail = Vec::new();
+                put_summary(&mut tail, summary);
+                Body::Parts(vec![head.into(), kvs.into_bytes(), tail.into()])
             }
-            Kvs::Spliced(splice) => self.splice(head, splice, summary, client),
         })
     }
 
@@ -389,7 +371,7 @@ pub(super) fn put_header(out: &mut Vec<u8>, header: &ResponseHeader) {
 }
 
 /// Appends `more` and `count` of a RangeResponse.
-fn put_summary(out: &mut Vec<u8>, summary: Summary) {
+pub(super) fn put_summary(out: &mut Vec<u8>, summary: Summary) {
     if summary.more {
         out.extend_from_slice(&[3 << 3, 1]);
     }

@@ -9,28 +9,26 @@
 //! etcd.
 
 use super::feed::{Feed, Messages, Next};
-use super::kv::{Reader, failure, put_header};
+use super::kv::{Reader, failure, put_header, put_summary};
 use super::{Services, checks, decode, store_status};
 use crate::transport::{Body, Code, Status, StreamHandler, StreamSink};
 use bytes::Bytes;
-use prost::encoding::{encode_varint, encoded_len_varint};
+use prost::encoding::encode_varint;
 use quorate_api::etcdserverpb::{RangeRequest, ResponseHeader};
 use quorate_failpoints::fail_point;
 use quorate_node::Reply as MemberReply;
-use quorate_node::store::range::{
-    Keys, count, has_filters, is_default_order, resolve_revision, stream_chunk,
-};
+use quorate_node::store::range::{Chunks, has_filters, is_default_order};
 use std::sync::Arc;
 
 /// The number of keys in the first chunk.
-const FIRST_KEYS: u64 = 10;
+const FIRST_KEYS: usize = 10;
 /// The size of the other chunks.
 const CHUNK_BYTES: usize = 512 * 1024;
 
 struct RangeStream {
     reader: Arc<Reader>,
     sink: StreamSink,
-    feed: Arc<Feed<Chunks>>,
+    feed: Arc<Feed<Responses>>,
     begun: bool,
 }
 
@@ -65,10 +63,10 @@ impl StreamHandler for RangeStream {
         }
         let member = self.reader.member.clone();
         let is_local = request.serializable || member.reads_are_local();
-        let chunks = Chunks {
+        let chunks = Responses {
             reader: self.reader.clone(),
-            request,
-            place: None,
+            chunks: Chunks::new(request),
+            header: None,
         };
         let feed = self.feed.clone();
         if is_local {
@@ -101,93 +99,42 @@ impl Drop for RangeStream {
 }
 
 /// The source of the messages.
-struct Chunks {
+struct Responses {
     reader: Arc<Reader>,
-    request: RangeRequest,
-    /// `None` before the first chunk.
-    place: Option<Place>,
+    chunks: Chunks,
+    /// As of the first chunk.
+    header: Option<ResponseHeader>,
 }
 
-/// How far the range is read.
-struct Place {
-    revision: i64,
-    header: ResponseHeader,
-    /// The number of keys in the range, without the limit.
-    count: i64,
-    /// The number of key-values that the limit still allows.
-    left: u64,
-    /// The first key of the next chunk.
-    start: Vec<u8>,
-    /// The largest number of keys in the next chunk.
-    keys_max: u64,
-}
-
-impl Messages for Chunks {
+impl Messages for Responses {
     fn next(&mut self) -> Result<Next, Status> {
         fail_point!("beforeRangeStreamChunk");
-        let (view, request) = (self.reader.member.view(), &self.request);
-        let asked = self
-            .place
-            .as_ref()
-            .map_or(request.revision, |place| place.revision);
-        let revision = resolve_revision(asked, view.revision, view.compact_revision)?;
-        let place = self.place.get_or_insert_with(|| {
-            let all = Keys::new(&request.key, &request.range_end);
-            let kept = self.reader.member.kept_root(revision);
-            Place {
-                revision,
-                header: self.reader.header(view.revision),
-                count: count(&view.root, &all, revision, view.revision, kept.as_ref()),
-                left: match request.limit {
-                    limit @ 1.. => limit as u64,
-                    _ => u64::MAX,
-                },
-                start: request.key.to_vec(),
-                keys_max: FIRST_KEYS,
-            }
-        });
-        if request.count_only {
-            return Ok(Next::Last(last(&place.header, &[], false, place.count)));
-        }
-        let keys = Keys::new(&place.start, &request.range_end);
-        let keys_max = place.keys_max.min(place.left);
-        let chunk = stream_chunk(&view, &keys, request, revision, keys_max, CHUNK_BYTES)
+        let view = self.reader.member.view();
+        let keys = self.header.map_or(FIRST_KEYS, |_| usize::MAX);
+        let header = self
+            .header
+            .get_or_insert_with(|| self.reader.header(view.revision));
+        let (kvs, summary) = self
+            .chunks
+            .next(&view, keys, CHUNK_BYTES)
             .map_err(store_status)?;
-        place.left -= chunk.returned as u64;
-        place.keys_max = u64::MAX;
-        match chunk.more_after {
-            Some(last_key) if place.left > 0 => {
-                place.start = last_key;
-                place.start.push(0);
-                Ok(Next::More(message(chunk.fields)))
-            }
-            more => {
-                let body = last(&place.header, &chunk.fields, more.is_some(), place.count);
-                Ok(Next::Last(body))
-            }
-        }
+        let Some(summary) = summary else {
+            return Ok(Next::More(message(vec![kvs])));
+        };
+        let (mut head, mut tail) = (Vec::new(), Vec::new());
+        put_header(&mut head, header);
+        put_summary(&mut tail, summary);
+        Ok(Next::Last(message(vec![head.into(), kvs, tail.into()])))
     }
 }
 
-/// The message with the last chunk.
-fn last(header: &ResponseHeader, kvs: &[u8], more: bool, count: i64) -> Body {
-    let mut response = Vec::with_capacity(kvs.len() + 64);
-    put_header(&mut response, header);
-    response.extend_from_slice(kvs);
-    if more {
-        response.extend_from_slice(&[3 << 3, 1]);
-    }
-    if count != 0 {
-        response.push(4 << 3);
-        encode_varint(count as u64, &mut response);
-    }
-    message(response)
-}
-
-/// A RangeStreamResponse: one field with a RangeResponse.
-fn message(response: Vec<u8>) -> Body {
-    let mut prefix = Vec::with_capacity(1 + encoded_len_varint(response.len() as u64));
-    prefix.push(1 << 3 | 2);
-    encode_varint(response.len() as u64, &mut prefix);
-    Body::Parts(vec![prefix.into(), response.into()])
+/// A RangeStreamResponse: one field with the parts of a RangeResponse.
+fn message(mut parts: Vec<Bytes>) -> Body {
+    let mut prefix = vec![1 << 3 | 2];
+    encode_varint(
+        parts.iter().map(|part| part.len() as u64).sum(),
+        &mut prefix,
+    );
+    parts.insert(0, prefix.into());
+    Body::Parts(parts)
 }

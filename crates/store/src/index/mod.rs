@@ -7,7 +7,7 @@
 //! a range costs two descents.
 //!
 //! Any root answers any kept revision: [`Entry::live_at`] stops at the asked one. Only a *count* at
-//! an old revision needs a root of that time, or a walk.
+//! an old revision needs a walk.
 //!
 //! Invariants: keys ascend; separator `i` is ≤ every key of `children[i + 1]`, and > every key of
 //! `children[i]`; `live[i]` is the number of live entries below `children[i]`; no node but the root
@@ -543,7 +543,10 @@ fn walk<'r, B>(
 ) -> ControlFlow<B> {
     match node {
         Node::Leaf(leaf) => {
-            let (Ok(start) | Err(start)) = leaf.search(range.start);
+            let (Ok(start) | Err(start)) = match range.start {
+                [] => Ok(0),
+                start => leaf.search(start),
+            };
             let end = match range.end {
                 Some(end) => {
                     let (Ok(end) | Err(end)) = leaf.search(end);
@@ -560,8 +563,11 @@ fn walk<'r, B>(
             let last = range
                 .end
                 .map_or(inner.children.len() - 1, |end| inner.child_of(end));
-            for child in inner.children.get(first..=last).unwrap_or_default() {
-                walk(child, range, visit)?;
+            for i in first..=last {
+                // The children between the first and the last lie within the range, and need no search.
+                let start = if i == first { range.start } else { &[] };
+                let end = range.end.filter(|_| i == last);
+                walk(&inner.children[i], KeyRange { start, end }, visit)?;
             }
         }
     }

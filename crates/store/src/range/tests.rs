@@ -199,7 +199,7 @@ fn every_request_gets_what_the_rules_say() {
                 request.revision
             };
             let (kvs, more, count) = expected(&content[at as usize - 1], &request);
-            let (summary, found) = range(&view, &request, None).unwrap();
+            let (summary, found) = range(&view, &request).unwrap();
             assert_eq!(summary, Summary { more, count }, "seed {seed} {request:?}");
             assert_eq!(collect(found), kvs, "seed {seed} {request:?}");
             let mut room = AnswerRoom::new(AnswerWanted::KeyValues { bytes_max: 1 << 20 });
@@ -213,7 +213,7 @@ fn every_request_gets_what_the_rules_say() {
                 bytes: 100,
             };
             let mut out = b"head".to_vec();
-            if let Some(small) = short_range(&view, &request, None, inline, &mut out).unwrap() {
+            if let Some(small) = short_range(&view, &request, inline, &mut out).unwrap() {
                 assert_eq!(small, summary, "seed {seed} {request:?}");
                 let found = Kvs::Encoded(out.split_off(4));
                 assert_eq!(collect(found), kvs, "seed {seed} {request:?}");
@@ -227,24 +227,28 @@ fn chunks_of_a_stream_add_up() {
     for seed in 0..10 {
         let (mut store, content) = history(seed);
         let view = store.publish();
-        for keys_only in [false, true] {
+        for (keys_only, limit) in [(false, 0), (true, 0), (false, 7), (true, 1_000)] {
             let request = RangeRequest {
                 key: "k".into(),
                 range_end: "l".into(),
+                revision: view.revision - 20,
                 keys_only,
+                limit,
                 ..Default::default()
             };
-            for limit in 1..6 {
-                let (mut start, mut all) = (vec![b'k'], Vec::new());
-                let at = view.revision - 20;
-                loop {
-                    let keys = Keys::new(&start, b"l");
-                    let chunk = stream_chunk(&view, &keys, &request, at, limit, 60).unwrap();
-                    all.extend(RangeResponse::decode(&chunk.fields[..]).unwrap().kvs);
-                    let Some(last) = chunk.more_after else { break };
-                    start = [&last[..], b"\0"].concat();
-                }
-                assert_eq!(all, expected(&content[at as usize - 1], &request).0);
+            for keys in 1..6 {
+                let (mut chunks, mut all) = (Chunks::new(request.clone()), Vec::new());
+                let Summary { more, count } = loop {
+                    let (fields, summary) = chunks.next(&view, keys, 60).unwrap();
+                    all.extend(RangeResponse::decode(fields).unwrap().kvs);
+                    if let Some(summary) = summary {
+                        break summary;
+                    }
+                };
+                assert_eq!(
+                    (all, more, count),
+                    expected(&content[request.revision as usize - 1], &request)
+                );
             }
         }
     }
@@ -260,38 +264,46 @@ fn revisions_out_of_reach() {
 }
 
 #[test]
-fn a_kept_root_counts_for_its_revision() {
+fn a_page_at_an_old_revision_counts_from_the_page_before() {
     let (mut store, content) = history(3);
     let view = store.publish();
-    let put = PutRequest {
-        key: "k99".into(),
-        ..Default::default()
-    };
-    let request = Request::Put(put);
-    store
-        .apply(
-            Applied {
-                index: 1000,
-                term: 1,
-            },
-            &request,
-            0,
-            AnswerWanted::NoKeyValues,
-        )
-        .unwrap()
+    let revision = (2..view.revision)
+        .max_by_key(|at| content[*at as usize - 1].len())
         .unwrap();
-    let later = store.publish();
-    let page = RangeRequest {
+    let content = &content[revision as usize - 1];
+    let mut page = RangeRequest {
         key: "k".into(),
         range_end: "l".into(),
-        limit: 2,
-        revision: view.revision,
+        limit: 1,
+        revision,
         ..Default::default()
     };
-    let (walked, _) = range(&later, &page, None).unwrap();
-    let (counted, _) = range(&later, &page, Some(&view.root)).unwrap();
-    assert_eq!(walked.count, content.last().unwrap().len() as i64);
-    assert_eq!(walked.count, counted.count);
+    let inline = Inline {
+        keys: content.len() as u64 / 2,
+        bytes: 1 << 20,
+    };
+    let is_short = |page: &_| {
+        short_range(&view, page, inline, &mut Vec::new())
+            .unwrap()
+            .is_some()
+    };
+    assert!(!is_short(&page), "all keys are counted");
+    for number in 0..content.len() {
+        assert!(number != 1 || is_short(&page));
+        let (kvs, more, count) = expected(content, &page);
+        let summary = match number % 3 {
+            0 => {
+                Chunks::new(page.clone())
+                    .next(&view, 10, 1 << 20)
+                    .unwrap()
+                    .1
+            }
+            1 => Some(range(&view, &page).unwrap().0),
+            _ => Some(Summary { more, count }), // another member answers
+        };
+        assert_eq!(summary, Some(Summary { more, count }));
+        page.key = [&kvs[0].key[..], b"\0"].concat().into();
+    }
 }
 
 #[test]
@@ -351,7 +363,7 @@ fn a_short_range_counts_keys_that_are_not_there() {
     for request in requests {
         for (keys, is_short) in [(19, false), (20, true)] {
             let inline = Inline { keys, bytes: 1000 };
-            let answer = short_range(&view, &request, None, inline, &mut Vec::new()).unwrap();
+            let answer = short_range(&view, &request, inline, &mut Vec::new()).unwrap();
             assert_eq!(answer.is_some(), is_short, "{keys} {request:?}");
         }
     }
@@ -377,7 +389,7 @@ fn a_short_range_counts_keys_that_are_not_there() {
     };
     for (request, keys, is_short) in [(&page, 2, false), (&page, 3, true), (&count, 0, true)] {
         let inline = Inline { keys, bytes: 1000 };
-        let answer = short_range(&view, request, None, inline, &mut Vec::new()).unwrap();
+        let answer = short_range(&view, request, inline, &mut Vec::new()).unwrap();
         assert_eq!(answer.map(|a| a.count), is_short.then_some(20), "{keys}");
     }
 }
