@@ -77,6 +77,13 @@ figures! {
     "defrag.seconds", "defragmenting", "s", NoGoal;
     "defrag.size_before", "database before it", "MB", NoGoal;
     "defrag.size_after", "database after it", "MB", NoGoal;
+    "bigdefrag.seconds", "defragmenting, values of 12 kB", "s", RatioAtMost(1.0);
+    "bigdefrag.size_before", "database before it", "MB", NoGoal;
+    "bigdefrag.size_after", "database after it", "MB", NoGoal;
+    "pages.cpu", "pages of 500 at one revision beside updates: server CPU an object", "µs", RatioAtMost(0.05);
+    "pages.rate", "pages of 500 at one revision beside updates: objects", "/s", NoGoal;
+    "memory.watcher", "RssAnon for a watcher", "B", AtMost(400.0);
+    "memory.connection", "RssAnon for an idle connection", "kB", AtMost(12.0);
     "compact.seconds", "compacting", "s", RatioAtMost(0.3);
     "bigrange.seconds", "answering all keys three times", "s", NoGoal;
     "bigrange.answer", "one such answer", "MB", NoGoal;
@@ -123,6 +130,11 @@ figures! {
     "sget3.p99", "3 members, get, serializable: p99", "ms", NoGoal;
     "failover.seconds", "3 members, leader killed: until a put is acknowledged", "s", RatioAtMost(1.0);
     "failover.max", "3 members, leader killed: the longest of those", "s", NoGoal;
+    "idle3.cpu", "3 members without clients: CPU of all", "ms/s", RatioAtMost(0.25);
+    "delete3.seconds", "3 members, deleting all keys at once: until the answer", "s", NoGoal;
+    "delete3.put_max", "3 members, deleting all keys at once: slowest other put", "s", NoGoal;
+    "delete3.events", "3 members, deleting all keys at once: until a watcher has all values", "s", NoGoal;
+    "delete3.elections", "3 members, deleting all keys at once: elections", "", AtMost(0.0);
     "tools.size", "size of the snapshot", "MB", NoGoal;
     "tools.save", "snapshot save", "s", NoGoal;
     "tools.save_memory", "snapshot save: most anonymous memory", "MB", NoGoal;
@@ -133,12 +145,29 @@ figures! {
 
 /// The names of the loads for a single member, in the order in which they run.
 pub const LOADS: &[&str] = &[
-    "put", "put1", "get", "sget", "keys", "watch", "idle", "defrag", "compact", "bigrange",
-    "catchup", "snapshot", "leases", "tls",
+    "put",
+    "put1",
+    "get",
+    "sget",
+    "keys",
+    "watch",
+    "idle",
+    "defrag",
+    "compact",
+    "bigrange",
+    "catchup",
+    "snapshot",
+    "leases",
+    "tls",
+    "bigdefrag",
+    "pages",
+    "memory",
 ];
 
 /// The names of the loads for clusters of three members.
-pub const LOADS_OF_THREE: &[&str] = &["put3", "lput3", "get3", "sget3", "failover"];
+pub const LOADS_OF_THREE: &[&str] = &[
+    "put3", "lput3", "get3", "sget3", "failover", "idle3", "delete3",
+];
 
 /// The name of the figures of the command-line tools.
 pub const TOOLS: &str = "tools";

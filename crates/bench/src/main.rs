@@ -90,7 +90,9 @@ fn compare_command() -> Command {
                 .long("keys")
                 .value_name("N")
                 .value_parser(value_parser!(u64).range(100_000..100_000_000))
-                .help("number of keys for the load `keys` (1,000,000; quick: 200,000)"),
+                .help(
+                    "number of keys for the loads `keys` and `delete3` (1,000,000; quick: 200,000)",
+                ),
         )
 }
 

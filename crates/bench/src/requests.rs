@@ -6,7 +6,7 @@ use quorate_api::etcdserverpb::{RangeRequest, request_op};
 
 /// All keys of the loads begin with this prefix. [`PREFIX_END`] is the end of their range.
 pub const PREFIX: &str = "/bench/";
-const PREFIX_END: &str = "/bench0";
+pub const PREFIX_END: &str = "/bench0";
 
 /// The key with this number. It has `bytes` bytes in all, the prefix included.
 pub fn key(number: u64, bytes: usize) -> Vec<u8> {

@@ -1,8 +1,11 @@
 //! The loads. Each starts new servers, and measures one kind of server once.
 
 mod failover;
+mod footprint;
 mod keys;
+mod large_delete;
 mod leases;
+mod pages;
 mod stalls;
 mod steady;
 mod tls;
@@ -34,7 +37,7 @@ pub struct LoadConfig<'a> {
     pub quick: bool,
     /// Whether to keep the data directories.
     pub keep: bool,
-    /// The number of keys for the load `keys`.
+    /// The number of keys for the loads `keys` and `delete3`.
     pub keys: u64,
 }
 
@@ -73,7 +76,12 @@ pub fn run(load: &str, config: &LoadConfig<'_>) -> io::Result<Run> {
         "watch" => watch::fan_out(config),
         "catchup" => watch::catch_up(config),
         "idle" => stalls::idle(config),
-        "defrag" => stalls::defragment(config),
+        "defrag" => stalls::defragment_small(config),
+        "bigdefrag" => stalls::defragment_large(config),
+        "pages" => pages::lists(config),
+        "memory" => footprint::memory(config),
+        "idle3" => footprint::idle_cluster(config),
+        "delete3" => large_delete::delete_all(config),
         "compact" => stalls::compact(config),
         "bigrange" => stalls::big_range(config),
         "snapshot" => stalls::snapshot(config),

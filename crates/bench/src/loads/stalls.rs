@@ -29,12 +29,31 @@ pub fn idle(config: &LoadConfig<'_>) -> io::Result<Run> {
     Ok(Run::with_probe(probe))
 }
 
+pub fn defragment_small(config: &LoadConfig<'_>) -> io::Result<Run> {
+    let ids = ["defrag.seconds", "defrag.size_before", "defrag.size_after"];
+    defragment(config, config.size(500_000, 100_000), 1_000, ids)
+}
+
+/// With values of several pages each.
+pub fn defragment_large(config: &LoadConfig<'_>) -> io::Result<Run> {
+    let ids = [
+        "bigdefrag.seconds",
+        "bigdefrag.size_before",
+        "bigdefrag.size_after",
+    ];
+    defragment(config, config.size(186_000, 40_000), 12_000, ids)
+}
+
 /// Defragments a database of which half the keys were deleted.
-pub fn defragment(config: &LoadConfig<'_>) -> io::Result<Run> {
+fn defragment(
+    config: &LoadConfig<'_>,
+    keys: u64,
+    value_bytes: usize,
+    [seconds, size_before, size_after]: [&'static str; 3],
+) -> io::Result<Run> {
     const PER_TXN: u64 = 100;
     let (subject, control) = (config.start()?, config.start()?);
-    let keys = config.size(500_000, 100_000);
-    super::fill(&subject, keys, 32, 1_000)?;
+    super::fill(&subject, keys, 32, value_bytes)?;
     super::send_all(
         &subject,
         Method::KVTxn,
@@ -57,9 +76,9 @@ pub fn defragment(config: &LoadConfig<'_>) -> io::Result<Run> {
     })?;
     let after = with_client(&subject, async |client| client.status().await)?;
     let mut run = Run::with_probe(probe);
-    run.set("defrag.seconds", elapsed.as_secs_f64());
-    run.set("defrag.size_before", before.db_size as f64 / 1e6);
-    run.set("defrag.size_after", after.db_size as f64 / 1e6);
+    run.set(seconds, elapsed.as_secs_f64());
+    run.set(size_before, before.db_size as f64 / 1e6);
+    run.set(size_after, after.db_size as f64 / 1e6);
     Ok(run)
 }
 
