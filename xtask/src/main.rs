@@ -47,6 +47,7 @@ usage: cargo xtask COMMAND
               --failpoints      common, e2e: run servers with failpoints; robustness always does
               --count N         robustness: number of rounds, each with new clusters and faults
               --minutes N       robustness: start new rounds for this time
+              --from COMMIT     rolling: upgrade from the server of this commit and back, not from etcd
               --short           attacks: run only the short tests, which take two minutes
               --rounds N        number of restarts (kills), of changes between the servers
                                 (roundtrip, rolling), of damaged files (check), of thousands of

@@ -168,6 +168,8 @@ pub struct Arguments {
     pub seed: Option<u64>,
     /// Run only the short tests.
     pub short: bool,
+    /// The commit whose server takes the place of etcd in a rolling upgrade.
+    pub from: Option<String>,
 }
 
 impl Arguments {
@@ -206,6 +208,7 @@ impl Arguments {
             rounds: None,
             seed: None,
             short: false,
+            from: None,
         }
     }
 
@@ -231,6 +234,11 @@ impl Arguments {
                 self.last_release = Some(release.ok_or_else(|| {
                     Error::Usage(format!("--last: {version} is neither 3.6 nor 3.7"))
                 })?);
+            }
+            "--from" => {
+                self.from = Some(option.value()?);
+                // The other tests need etcd itself.
+                self.run.get_or_insert_with(|| "^TestRolling$".to_owned());
             }
             "--short" => self.short = true,
             "--failpoints" => self.failpoints = true,
@@ -265,6 +273,10 @@ impl Arguments {
                 "has a list of tests that must pass, so none can be skipped",
             ),
             (self.short && suite != Suite::Attacks, "has no short tests"),
+            (
+                self.from.is_some() && suite != Suite::Rolling,
+                "upgrades from no commit",
+            ),
             (
                 self.last_release != suite.default_last_release() && !suite.is_etcds(),
                 "does not mix clusters with a last release",

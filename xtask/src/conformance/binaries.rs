@@ -20,6 +20,8 @@ pub struct Binaries {
     pub etcd_3_6: PathBuf,
     /// The server of [`Arguments::last_release`].
     pub last_release: Option<PathBuf>,
+    /// The server of [`Arguments::from`].
+    pub earlier: Option<PathBuf>,
 }
 
 impl Binaries {
@@ -55,6 +57,7 @@ impl Binaries {
             folder,
             last_release: arguments.last_release.map(real_server).transpose()?,
             etcd_3_6: real_3_6.join("etcd"),
+            earlier: arguments.from.as_deref().map(build_commit).transpose()?,
             real,
         })
     }
@@ -79,6 +82,39 @@ fn quorate_binary(name: &str, arguments: &Arguments) -> Result<PathBuf, Error> {
             .current_dir(crate::root()),
     )?;
     Ok(cargo_target().join("release").join(package))
+}
+
+/// Builds the server of a commit, once.
+fn build_commit(name: &str) -> Result<PathBuf, Error> {
+    let git = |arguments: &[&str]| {
+        let mut git = Command::new("git");
+        git.args(arguments).current_dir(crate::root());
+        git
+    };
+    let hash = command::output(&mut git(&[
+        "rev-parse",
+        "--verify",
+        &format!("{name}^{{commit}}"),
+    ]))?;
+    let folder = work().join("commits").join(&hash);
+    build_once(&folder, |unfinished| {
+        let source = unfinished.join("source");
+        command::run(git(&["clone", "--quiet", "--shared", "--no-checkout", "."]).arg(&source))?;
+        command::run(git(&["checkout", "--quiet", "--detach", &hash]).current_dir(&source))?;
+        let build = [
+            "build",
+            "--quiet",
+            "--package",
+            "quorate",
+            "--target-dir",
+            "target",
+        ];
+        command::run(command::cargo().args(build).current_dir(&source))?;
+        let server = source.join("target/debug/quorate");
+        fs::rename(&server, unfinished.join("quorate")).map_err(Error::file(&server))?;
+        fs::remove_dir_all(&source).map_err(Error::file(&source))
+    })?;
+    Ok(folder.join("quorate"))
 }
 
 /// Cargo's target directory.

@@ -181,6 +181,12 @@ impl TestProgram {
                 let real = variable(&format!("real_{name}"));
                 command.env(real, binaries.real.join(name));
             }
+            command.envs(
+                binaries
+                    .earlier
+                    .iter()
+                    .map(|server| (variable("real_etcd"), server)),
+            );
             command.env(variable("bbolt"), binaries.real.join("bbolt"));
             command.env(variable("last_etcd"), &binaries.etcd_3_6);
             if let Some(rounds) = arguments.rounds {

@@ -5,6 +5,7 @@
 //!
 //! - `real/HASH/`: etcd's binaries, built once for each content of the module's go.mod; the server
 //!   with failpoints is in the folder `failpoints` within;
+//! - `commits/HASH/`: the server of an earlier commit;
 //! - `bin/SUITE/`: the binaries that a suite runs, under etcd's names; they are links to quorate's
 //!   binaries or to etcd's;
 //! - `SUITE.test`, `SUITE.log`: the test program of a suite, and the output of its last run.
