@@ -142,7 +142,7 @@ impl Cluster {
         let now_us = self.now_us();
         let member = &mut self.machines[slot].running().replica;
         let now_ms = member.now_ms();
-        let renewal = member.lessor().renew(lease, now_ms);
+        let renewal = member.renew(lease, now_ms);
         self.trace.event(
             now_us,
             format_args!("{slot} keeps lease {lease:x} alive at its {now_ms} ms: {renewal:?}"),

@@ -101,8 +101,6 @@ pub enum Renewal {
 pub struct Lessor {
     config: Config,
     primary: bool,
-    /// When this member became primary.
-    promoted_ms: u64,
     /// In order, so that it can be told in parts.
     leases: BTreeMap<i64, Lease>,
     holder: HashMap<Arc<[u8]>, i64>,
@@ -116,7 +114,6 @@ impl Lessor {
         Lessor {
             config,
             primary: false,
-            promoted_ms: 0,
             leases: BTreeMap::new(),
             holder: HashMap::new(),
             due: BinaryHeap::new(),
@@ -266,7 +263,6 @@ impl Lessor {
     /// since the clients could not renew while there was no primary.
     pub fn promote(&mut self, now_ms: u64, extend_ms: u64) {
         self.primary = true;
-        self.promoted_ms = now_ms;
         self.due.clear();
         self.checkpoints.clear();
         let all = self.leases.iter();
@@ -302,10 +298,10 @@ impl Lessor {
         }
     }
 
-    /// Renews a lease. The new TTL counts from `arrived_ms`, when the request arrived. A request that arrived
-    /// before the lease expired is accepted even if the member handles it later, unless the revocation was
-    /// already proposed.
-    pub fn renew(&mut self, id: i64, arrived_ms: u64) -> Renewal {
+    /// Renews a lease. A request that arrived before the lease expired is accepted even if the member handles
+    /// it later, unless the revocation was already proposed. The new TTL counts from `now_ms`, since the client
+    /// counts from the answer.
+    pub fn renew(&mut self, id: i64, arrived_ms: u64, now_ms: u64) -> Renewal {
         if !self.primary {
             return Renewal::NotPrimary;
         }
@@ -319,8 +315,7 @@ impl Lessor {
         let clear_checkpoint =
             self.config.checkpoint_interval_ms.is_some() && lease.remaining_s > 0;
         let ttl_s = lease.ttl_s;
-        // A renewal that waited since before the promotion must not shorten what that gave.
-        self.refresh(id, ttl_s, arrived_ms.max(self.promoted_ms));
+        self.refresh(id, ttl_s, now_ms);
         Renewal::Renewed {
             ttl_s,
             clear_checkpoint,

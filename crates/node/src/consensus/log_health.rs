@@ -6,8 +6,9 @@
 //! the transfer fails. As long as they commit nothing, no other member would do better: it stays leader,
 //! and linearizable reads go on.
 //!
-//! A leader whose database has no space, while its log on another disk has, cannot tell whether the others
-//! can apply entries. It asks one voter after the other to take over, and leads until one does.
+//! A leader whose database has no space, or whose replica has applied nothing for longer than a client waits,
+//! cannot tell whether the others can apply entries. It asks one voter after the other to take over, and
+//! leads until one does.
 //!
 //! Invariants:
 //! - The time for an append is counted in ticks, so that a process that was paused does not take its
@@ -32,7 +33,7 @@ pub(super) struct LogHealth {
     hangs: bool,
     /// Whether a transfer of leadership was begun since the log could be written last.
     transfer_begun: bool,
-    /// The voters that were asked to take over since the database had space last.
+    /// The voters that were asked to take over since the replica got stuck.
     asked: Vec<u64>,
 }
 
@@ -104,7 +105,9 @@ impl<T> Consensus<T> {
 
     /// Whether this member should not lead, since it cannot write its log or cannot apply entries.
     pub(super) fn is_stuck(&self) -> bool {
-        self.log_health.is_stuck() || self.replica.cannot_apply
+        self.log_health.is_stuck()
+            || self.replica.cannot_apply
+            || self.replica.silent_ms > self.config.request_timeout_ms
     }
 
     /// Lets a tick of raft's clock pass.
@@ -127,7 +130,7 @@ impl<T> Consensus<T> {
             // write, if there is still no leader.
             self.raft.tick_quiesced();
         } else {
-            // Its database has no space. Perhaps no other voter can lead either: a leader that applies nothing
+            // Its replica is stuck. Perhaps no other voter can lead either: a leader that applies nothing
             // still keeps leases alive and brings the others' logs up to date.
             self.raft.tick();
         }
@@ -142,8 +145,8 @@ impl<T> Consensus<T> {
             return;
         }
         if !self.log_health.is_stuck() {
-            // Only the database is full. After the last voter the first one is asked again, since it may have
-            // space by then.
+            // Only the replica is stuck. After the last voter the first one is asked again, since it may be
+            // able to lead by then.
             match self.voter_with_longest_log(&self.log_health.asked) {
                 Some(voter) => {
                     self.log_health.asked.push(voter);

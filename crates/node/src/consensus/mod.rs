@@ -53,10 +53,16 @@ pub struct Consensus<T> {
 }
 
 /// How far the replica is, as of its last report.
+#[derive(Default)]
 struct ReplicaProgress {
     applied: u64,
     /// The index of the last configuration change that it was given.
     conf_change: u64,
+    /// The index of the last entry that it was given.
+    given: u64,
+    /// The time of raft's ticks for which it has had work and has reported none as done.
+    silent_ms: u64,
+    /// Whether its entries wait for space in the database.
     cannot_apply: bool,
 }
 
@@ -139,7 +145,7 @@ impl<T> Machine for Consensus<T> {
             self.tick();
         }
         self.take_ready();
-        self.send_messages();
+        self.send_messages(ticks);
         self.compact_log();
         let lines = self.raft.take_log_lines().into_iter();
         self.outbox.notes.extend(lines.map(Note::Raft));
@@ -173,8 +179,7 @@ impl<T> Consensus<T> {
             last_leader: 0,
             replica: ReplicaProgress {
                 applied: view.applied_index,
-                conf_change: 0,
-                cannot_apply: false,
+                ..Default::default()
             },
             peers: Default::default(),
             log: Default::default(),
@@ -266,6 +271,7 @@ impl<T> Consensus<T> {
             })?;
         }
         self.replica.applied = self.replica.applied.max(index);
+        self.replica.silent_ms = 0;
         self.raft.apply_done(done);
         if self.raft.soft_state().lead == 0 {
             self.campaign_if_alone();
@@ -277,6 +283,9 @@ impl<T> Consensus<T> {
         // Ticks that were missed, because the process was paused for instance, are left out.
         let tick_ms = self.config.tick_ms;
         self.next_tick_ms += ((self.now_ms - self.next_tick_ms) / tick_ms + 1) * tick_ms;
+        if self.replica.applied < self.replica.given {
+            self.replica.silent_ms += tick_ms;
+        }
         self.tick_raft();
         self.campaign_if_alone();
         self.expire_transfers();
@@ -304,6 +313,7 @@ impl<T> Consensus<T> {
                 self.append(job);
             }
             if let Some(job) = ready.apply {
+                self.replica.given = job.done.index;
                 if job.ends_with_conf_change() {
                     self.replica.conf_change = job.done.index;
                 }

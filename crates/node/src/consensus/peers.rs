@@ -8,10 +8,13 @@
 use super::Consensus;
 use crate::exchange::ToReplica;
 use crate::{Error, Note};
-use quorate_raft::{Level, LogLine, Message, MessageKind, StepError};
+use quorate_raft::{Level, LogLine, Message, MessageKind, StepError, Storage as _};
 use quorate_store::membership::Membership;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// The memory that an entry takes besides its data until it is applied, about.
+const ENTRY_BYTES: u64 = 512;
 
 /// Where the transport reaches a member from now on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,14 +78,19 @@ impl<T> Consensus<T> {
         }
         match message.kind {
             // Its sender tells the client that the request's time is over.
-            MessageKind::Prop if self.log_health.is_full() => return Ok(()),
+            MessageKind::Prop if self.log_health.is_full() || self.replica_lags() => return Ok(()),
             MessageKind::Prop if self.is_transferring() => {
                 self.keep_proposal(message);
                 return Ok(());
             }
             // This member could not store its vote for itself, or would lead without applying.
             MessageKind::TimeoutNow if self.is_stuck() => return Ok(()),
-            MessageKind::App if !self.has_room_for_append(&message) => return Ok(()),
+            // The empty entry with which a leader begins its term always has room.
+            MessageKind::App
+                if self.replica_lags() && message.entries.iter().any(|e| !e.data.is_empty()) =>
+            {
+                return Ok(());
+            }
             _ => {}
         }
         let (kind, from) = (message.kind, message.from);
@@ -101,12 +109,12 @@ impl<T> Consensus<T> {
         }
     }
 
-    /// The empty entry with which a leader begins its term always has room.
-    fn has_room_for_append(&self, append: &Message) -> bool {
+    /// Whether the committed entries that wait for the replica take too much memory.
+    fn replica_lags(&self) -> bool {
         let (applied, committed) = (self.replica.applied, self.raft.hard_state().commit);
-        let unapplied = self.raft.storage().bytes_between(applied, committed);
-        unapplied <= self.config.commit_bytes_cap as u64
-            || append.entries.iter().all(|entry| entry.data.is_empty())
+        let bytes = self.raft.storage().bytes_between(applied, committed);
+        let durable = committed.min(self.raft.storage().last_index());
+        bytes + durable.saturating_sub(applied) * ENTRY_BYTES > self.config.commit_bytes_cap as u64
     }
 
     pub(super) fn peer_active(&mut self, id: u64, is_active: bool) {
@@ -144,10 +152,17 @@ impl<T> Consensus<T> {
         times.get(members.len() / 2).copied()
     }
 
-    /// Sends raft's messages, unless they wait for the verdict on a configuration change.
-    pub(super) fn send_messages(&mut self) {
-        if !self.is_leader() && self.replica.applied < self.replica.conf_change {
-            return;
+    /// Sends raft's messages, unless they wait for the verdict on a configuration change. A follower that drops
+    /// appends sends only when it `ticks`, since each of its heartbeat responses brings another append.
+    pub(super) fn send_messages(&mut self, ticks: bool) {
+        let awaits_verdict = self.replica.applied < self.replica.conf_change;
+        if !self.is_leader() && (awaits_verdict || (self.replica_lags() && !ticks)) {
+            // The last heartbeat response says all that the earlier ones do.
+            let unsent = &mut self.peers.unsent;
+            let responses =
+                unsent.extract_if(.., |message| message.kind == MessageKind::HeartbeatResp);
+            let last = responses.last();
+            return unsent.extend(last);
         }
         for message in self.peers.unsent.drain(..) {
             if self.peers.members.is_removed(message.to) {

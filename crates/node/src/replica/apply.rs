@@ -4,7 +4,7 @@ use super::answers::{Answers, HeldAnswers};
 use super::{ProposalKind, Replica, Reply};
 use crate::conf_change::{Verdict, conf_state_json, conf_state_of, decode, judge};
 use crate::exchange::ToConsensus;
-use crate::{Error, Host, Note};
+use crate::{Error, Host, Machine as _, Note};
 use bytes::Bytes;
 use quorate_api as api;
 use quorate_api::entry::{self, Request};
@@ -86,7 +86,7 @@ impl<T> Replica<T> {
         while self.may_apply()
             && let Some(job) = self.unapplied.jobs.pop_front()
         {
-            self.apply_job(job, &mut applied)?;
+            self.apply_job(job, &mut applied, host)?;
         }
         self.raise_space_alarm();
         applied.took = host.now().saturating_sub(began);
@@ -95,7 +95,12 @@ impl<T> Replica<T> {
     }
 
     /// Applies a job. If the answers become too many, the rest of it is put back.
-    fn apply_job(&mut self, mut job: ApplyJob, applied: &mut AppliedEntries) -> Result<(), Error> {
+    fn apply_job(
+        &mut self,
+        mut job: ApplyJob,
+        applied: &mut AppliedEntries,
+        host: &impl Host<Self>,
+    ) -> Result<(), Error> {
         let mut change = None;
         for (place, entry) in job.entries.iter().enumerate() {
             if self.has_too_many_answers() {
@@ -106,6 +111,8 @@ impl<T> Replica<T> {
             // A received database may have overtaken the entry.
             if entry.index > self.store.applied().index {
                 change = self.apply(entry, applied)?;
+                // A lease that the next entry grants must not pay for the time of this one.
+                self.set_now(host.now().as_millis() as u64);
             }
         }
         let done = job.done;

@@ -2,6 +2,7 @@
 
 use super::Replica;
 use quorate_api::etcdserverpb::{LeaseCheckpoint, LeaseCheckpointRequest, LeaseRevokeRequest};
+use quorate_store::lease::Renewal;
 use std::collections::BTreeMap;
 
 /// Most leases whose revocation is proposed in one tick.
@@ -14,11 +15,11 @@ const TICKS_LATE: u64 = 2;
 pub enum Revocation {
     /// The lease is gone.
     Gone,
-    /// This member is no longer the leader: the next one may keep the lease.
-    Demoted,
+    /// This member is no longer the leader: the next one may keep the lease. Or the ends of leases were put off.
+    CalledOff,
 }
 
-/// Called once, when the lease is gone or this member is no longer the leader.
+/// Called once, when the lease is gone or its revocation is called off.
 pub type RevocationWaiter = Box<dyn FnOnce(Revocation) + Send>;
 
 #[derive(Default)]
@@ -32,8 +33,13 @@ pub(super) struct Leases {
 }
 
 impl<T> Replica<T> {
+    /// Renews a lease for a request that has arrived at `arrived_ms`.
+    pub fn renew(&mut self, id: i64, arrived_ms: u64) -> Renewal {
+        self.store.lessor().renew(id, arrived_ms, self.now_ms)
+    }
+
     /// Calls `then` when the lease, which is due, is revoked and the view without it is published, or when
-    /// this member is no longer the leader.
+    /// the revocation is called off.
     pub fn when_revoked(&mut self, id: i64, then: RevocationWaiter) {
         self.leases.waiters.entry(id).or_default().push(then);
     }
@@ -52,9 +58,15 @@ impl<T> Replica<T> {
     pub(super) fn demote_leases(&mut self) {
         if self.store.lessor().is_primary() {
             self.store.lessor().demote();
-            let waiters = std::mem::take(&mut self.leases.waiters).into_values();
-            waiters.flatten().for_each(|then| then(Revocation::Demoted));
+            self.call_off_revocations();
         }
+    }
+
+    fn call_off_revocations(&mut self) {
+        let waiters = std::mem::take(&mut self.leases.waiters).into_values();
+        waiters
+            .flatten()
+            .for_each(|then| then(Revocation::CalledOff));
     }
 
     /// `late_ms`: how late this tick is.
@@ -71,6 +83,7 @@ impl<T> Replica<T> {
             self.leases.renewals_wait = false;
             self.leases.put_off_ms = now_ms;
             self.store.lessor().put_off(now_ms + election_ms);
+            self.call_off_revocations();
         }
         let expired = self.store.lessor().expired(now_ms, REVOKE_BATCH);
         self.propose_as_leader(expired.into_iter().map(|id| LeaseRevokeRequest { id }));

@@ -185,6 +185,8 @@ impl<T> Machine for Replica<T> {
 
     fn work(&mut self, host: &mut impl Host<Self>) -> Result<(), Error> {
         self.tick_if_due();
+        // Before entries are applied, so that the tick is late by their time.
+        self.schedule_tick();
         self.send_requests(host);
         let applied = self.apply_committed(host)?;
         self.answer_refused();

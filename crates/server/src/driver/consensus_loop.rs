@@ -99,7 +99,9 @@ impl ConsensusLoop {
 
     /// Ends consensus, and with it the log's thread.
     pub fn stop(&self) {
-        let running = self.lock().take();
+        let mut running = self.lock().take();
+        // The replica's last backend commit may have covered a snapshot, which the log is to record.
+        round(&mut running);
         self.mailbox.close();
         drop(running);
     }

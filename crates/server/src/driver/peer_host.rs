@@ -60,7 +60,10 @@ impl LocalMember for PeerHost {
             .spawn(move || {
                 let _alone = opening.lock().unwrap_or_else(PoisonError::into_inner);
                 match Received::open(&disk, &directories, index, config) {
-                    Ok(received) => answer(taken, offer(&shared, message, received)),
+                    Ok(received) => answer(
+                        taken,
+                        offer(&shared, message, received, || remove(&*disk, &database)),
+                    ),
                     Err(error) => answer(taken, Err(unusable(&*disk, &database, &error))),
                 }
             });
@@ -116,7 +119,12 @@ fn answer(taken: SnapshotTaken, outcome: Result<(), Refusal>) {
 }
 
 /// Gives consensus a snapshot, and waits for the answer to its sender. A database that is not used is freed here.
-fn offer(shared: &Shared, message: Message, received: Box<Received>) -> Result<(), Refusal> {
+fn offer(
+    shared: &Shared,
+    message: Message,
+    received: Box<Received>,
+    remove_file: impl FnOnce(),
+) -> Result<(), Refusal> {
     let (sender, fate) = sync_channel(1);
     let step: Call = Box::new(move |consensus| {
         let _is_waiting = sender.send(consensus.step_snapshot(message, received)?);
@@ -125,7 +133,11 @@ fn offer(shared: &Shared, message: Message, received: Box<Received>) -> Result<(
     shared.consensus.mailbox.tell(Mail::Call(step));
     match fate.recv() {
         Ok(SnapshotFate::Taken | SnapshotFate::NotNeeded(_)) => Ok(()),
-        Ok(SnapshotFate::Busy(_)) => Err(Refusal::Busy),
+        // The sender comes back with a newer one, again and again while the replica is held up.
+        Ok(SnapshotFate::Busy(_)) => {
+            remove_file();
+            Err(Refusal::Busy)
+        }
         Err(_) => Err(Refusal::Stopping),
     }
 }
@@ -139,10 +151,14 @@ fn unusable(disk: &dyn Disk, database: &Path, error: &Error) -> Refusal {
         return Refusal::Busy;
     }
     tracing::error!("path" = path, "error" = %error, "a received database is not used");
-    if let Err(error) = disk.remove(database) {
-        tracing::warn!("path" = path, "error" = %error, "it could not be removed");
-    }
+    remove(disk, database);
     Refusal::Unusable(error.to_string())
+}
+
+fn remove(disk: &dyn Disk, database: &Path) {
+    if let Err(error) = disk.remove(database) {
+        tracing::warn!("path" = %database.display(), "error" = %error, "failed to remove a received database");
+    }
 }
 
 /// The number of pieces that are read ahead.

@@ -81,7 +81,7 @@ pub(crate) fn is_behind(member: &Replica<Waiter>) -> bool {
 /// Renews a lease on the loop, if that can be done now. `arrived_ms`: when the request came, on the member's
 /// clock.
 pub(crate) fn try_renew(member: &mut Replica<Waiter>, id: i64, arrived_ms: u64) -> RenewalAttempt {
-    match member.lessor().renew(id, arrived_ms) {
+    match member.renew(id, arrived_ms) {
         Renewal::Renewed {
             ttl_s,
             clear_checkpoint,
@@ -187,6 +187,15 @@ pub(crate) async fn catch_up(member: &Handle) -> Result<(), Error> {
     }
 }
 
+/// [`catch_up`] for a renewal. The lease does not expire because entries take long, even if the answer is an
+/// error.
+async fn keep_and_catch_up(member: &Handle, id: i64, arrived_ms: u64) -> Result<(), Error> {
+    member.ask(Box::new(move |replica, _| {
+        replica.renew(id, arrived_ms);
+    }))?;
+    catch_up(member).await
+}
+
 /// Renews a lease on this member, the leader.
 async fn renew_here(member: &Handle, id: i64, arrived_ms: u64) -> Result<i64, LeaseError> {
     let mut waited = false;
@@ -208,7 +217,7 @@ async fn renew_here(member: &Handle, id: i64, arrived_ms: u64) -> Result<i64, Le
             RenewalAttempt::Expiring(told) => {
                 return Err(match told.await {
                     Ok(Revocation::Gone) => LeaseError::NotFound,
-                    Ok(Revocation::Demoted) => LeaseError::NotPrimary,
+                    Ok(Revocation::CalledOff) => LeaseError::NotPrimary,
                     Err(_) => Error::Stopped.into(),
                 });
             }
@@ -253,7 +262,7 @@ impl Peers {
                 return Err(LeaseError::NotPrimary);
             }
             if !fast {
-                catch_up(member).await?;
+                keep_and_catch_up(member, id, arrived_ms).await?;
             }
             match renew_here(member, id, arrived_ms).await {
                 Err(LeaseError::NotPrimary) => {}
@@ -356,7 +365,8 @@ fn unreadable() -> Refusal {
 pub(super) async fn serve_renewal(member: &Handle, body: Bytes) -> Result<Vec<u8>, Refusal> {
     let request = LeaseKeepAliveRequest::decode(body).map_err(|_| unreadable())?;
     let arrived_ms = member.now_ms();
-    catch_up(member).await.map_err(|e| refuse(e.into()))?;
+    let caught_up = keep_and_catch_up(member, request.id, arrived_ms).await;
+    caught_up.map_err(|e| refuse(e.into()))?;
     let ttl = renew_here(member, request.id, arrived_ms);
     let ttl = ttl.await.map_err(refuse)?;
     Ok(LeaseKeepAliveResponse {

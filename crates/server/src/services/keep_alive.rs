@@ -97,6 +97,11 @@ impl StreamHandler for KeepAlive {
             _held: stream.sink.hold(RENEWAL_BYTES),
             _unanswered: unanswered.expect("nothing comes after the client has closed its side"),
         };
+        if !handle.leads() {
+            // It goes to the leader, however long this member's replica takes.
+            stream.enqueue(renewal);
+            return Ok(());
+        }
         fail_point!("beforeCheckpointInLeaseRenew");
         let question = Box::new(move |member: &mut Replica<Waiter>, batch: &mut WakeBatch| {
             stream.renew(renewal, member, batch);
@@ -149,7 +154,7 @@ impl Stream {
                 runtime.spawn(async move {
                     match told.await {
                         Ok(Revocation::Gone) => self.tell(&renewal, 0, &mut WakeBatch::new()),
-                        Ok(Revocation::Demoted) => self.enqueue(renewal),
+                        Ok(Revocation::CalledOff) => self.enqueue(renewal),
                         Err(_) => self.sink.close(Error::Stopped.into()),
                     }
                 });

@@ -41,7 +41,7 @@ fn what_is_put_off_can_be_renewed_until_then() {
     lessor.put_off(16_000);
     assert_eq!(lessor.expired(12_999, 10), [0i64; 0]);
     assert_eq!(lessor.expired(15_999, 10).len(), 1, "it is proposed again");
-    let renewals = (1..=3).map(|id| lessor.renew(id, 15_999));
+    let renewals = (1..=3).map(|id| lessor.renew(id, 15_999, 15_999));
     let renewed = renewals.filter(|r| matches!(r, Renewal::Renewed { .. }));
     assert_eq!(renewed.count(), 2);
 }
@@ -54,12 +54,12 @@ fn due_only_where_primary_and_proposed_again_after_the_retry() {
     lessor.promote(1_000, 500);
     assert_eq!(lessor.expired(11_499, 10), [0i64; 0]);
     assert_eq!(lessor.expired(11_500, 10), [1]);
-    assert_eq!(lessor.renew(1, 11_600), Renewal::Expiring);
+    assert_eq!(lessor.renew(1, 11_600, 11_600), Renewal::Expiring);
     assert_eq!(lessor.expired(14_499, 10), [0i64; 0]);
     assert_eq!(lessor.expired(14_500, 10), [1]);
     lessor.demote();
     assert_eq!(lessor.expired(u64::MAX / 2, 10), [0i64; 0]);
-    assert_eq!(lessor.renew(1, 0), Renewal::NotPrimary);
+    assert_eq!(lessor.renew(1, 0, 0), Renewal::NotPrimary);
 }
 
 #[test]
@@ -70,36 +70,34 @@ fn a_renewed_lease_is_not_due_at_its_old_time() {
     for now in (0..1_000_000).step_by(1000) {
         assert_eq!(lessor.expired(now, 10), [0i64; 0]);
         assert!(matches!(
-            lessor.renew(1, now),
+            lessor.renew(1, now, now),
             Renewal::Renewed { ttl_s: 10, .. }
         ));
     }
     assert!(lessor.due.len() < 100, "stale due times are swept");
     assert_eq!(lessor.expired(1_009_000, 10), [1]);
-    assert_eq!(lessor.renew(7, 0), Renewal::NotFound);
+    assert_eq!(lessor.renew(7, 0, 0), Renewal::NotFound);
 }
 
 #[test]
-fn a_renewal_counts_from_when_it_arrived() {
+fn a_renewal_is_judged_by_its_arrival_and_counts_from_its_answer() {
     let (mut lessor, mut edits) = lessor();
     lessor.promote(0, 0);
     lessor.grant(1, 10, 0, &mut edits).unwrap();
     lessor.grant(2, 10, 0, &mut edits).unwrap();
     // The member looks at both at 12 s: one came in time, the other did not.
-    assert!(matches!(lessor.renew(1, 9_999), Renewal::Renewed { .. }));
-    assert_eq!(lessor.renew(2, 10_000), Renewal::Expiring);
+    assert!(matches!(
+        lessor.renew(1, 9_999, 12_000),
+        Renewal::Renewed { .. }
+    ));
+    assert_eq!(lessor.renew(2, 10_000, 12_000), Renewal::Expiring);
     assert_eq!(lessor.expired(12_000, 10), [2]);
     assert_eq!(
-        lessor.renew(2, 9_999),
+        lessor.renew(2, 9_999, 12_000),
         Renewal::Expiring,
         "it is being revoked"
     );
-    assert_eq!(lessor.expired(19_998, 10), [2]);
-    assert_eq!(lessor.expired(19_999, 10), [1]);
-    // One that waited since before a promotion takes nothing away of what that gave.
-    lessor.promote(20_000, 0);
-    assert!(matches!(lessor.renew(1, 15_000), Renewal::Renewed { .. }));
-    assert_eq!(lessor.expired(29_999, 10), [0i64; 0]);
+    assert_eq!(lessor.info(1, 12_000).unwrap().remaining_ms, Some(10_000));
 }
 
 #[test]
@@ -178,7 +176,7 @@ fn a_long_lease_is_checkpointed_and_cleared_when_renewed() {
     );
     lessor.checkpoint(&due, false, 300_000, &mut edits);
     assert_eq!(
-        lessor.renew(1, 300_001),
+        lessor.renew(1, 300_001, 300_001),
         Renewal::Renewed {
             ttl_s: 1000,
             clear_checkpoint: true
@@ -190,7 +188,7 @@ fn a_long_lease_is_checkpointed_and_cleared_when_renewed() {
     );
     // Until the checkpoint of 0 is applied, the log has the shorter time, and so does the next primary.
     assert!(matches!(
-        lessor.renew(1, 300_002),
+        lessor.renew(1, 300_002, 300_002),
         Renewal::Renewed {
             clear_checkpoint: true,
             ..
@@ -202,7 +200,7 @@ fn a_long_lease_is_checkpointed_and_cleared_when_renewed() {
     }];
     lessor.checkpoint(&cleared, false, 300_003, &mut edits);
     assert!(matches!(
-        lessor.renew(1, 300_004),
+        lessor.renew(1, 300_004, 300_004),
         Renewal::Renewed {
             clear_checkpoint: false,
             ..
@@ -225,7 +223,7 @@ fn a_lease_has_one_checkpoint_an_interval() {
             && let Renewal::Renewed {
                 clear_checkpoint: true,
                 ..
-            } = lessor.renew(1, now_ms)
+            } = lessor.renew(1, now_ms, now_ms)
         {
             let cleared = [LeaseCheckpoint {
                 id: 1,

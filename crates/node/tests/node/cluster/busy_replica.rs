@@ -1,7 +1,8 @@
 //! Consensus beside a replica that takes long, and the replica when it comes back.
 
-use super::members::{Cluster, members_of, proposal};
+use super::members::{Cluster, TICK_MS, members_of, proposal};
 use quorate_api::etcdserverpb::{InternalRaftRequest, PutRequest};
+use quorate_node::raft::{Message, MessageKind};
 use quorate_node::store::membership::Member as ClusterMember;
 use quorate_node::{Machine as _, MemberChange};
 
@@ -12,13 +13,17 @@ fn a_leader_keeps_the_lead_and_commits_while_its_replica_is_busy() {
     let follower = cluster.others(leader)[0];
     let term = cluster.node(leader).member.consensus.status().term;
     cluster.node(leader).member.replica_is_busy = true;
-    cluster.ticks(100);
+    cluster.put(follower, "takes long", "v");
+    cluster.ticks(70);
     let put = cluster.put(follower, "k", "v");
     cluster.node(follower).member.read_index(1);
     cluster.settle();
     let node = cluster.node(follower);
     assert_eq!([&node.replies[&put], &node.replies[&1]], [&Ok(()); 2]);
     assert_eq!(node.member.consensus.status().term, term);
+    // By now its clients have given up, so the lead goes to a member that works.
+    cluster.ticks(2);
+    assert!(cluster.leader().is_some_and(|new| new != leader));
     cluster.node(leader).member.replica_is_busy = false;
     cluster.assert_equal();
 }
@@ -81,6 +86,38 @@ fn a_database_overtakes_entries_and_a_commit_that_are_under_way() {
     let node = cluster.node(slow);
     assert_eq!((node.adopted, node.peers.len()), (1, 3));
     assert!(node.member.is_committed());
+}
+
+#[test]
+fn a_follower_that_drops_appends_answers_one_heartbeat_a_tick() {
+    let mut cluster = Cluster::with(&["a", "b", "c"], |settings| {
+        settings.member.commit_bytes_cap = 10_000
+    });
+    let leader = cluster.leader().unwrap();
+    let slow = cluster.others(leader)[0];
+    cluster.node(slow).member.replica_is_busy = true;
+    let before = cluster.node(slow).member.consensus.status();
+    // Small entries count, too.
+    for _ in 0..20 {
+        cluster.put(leader, "k", "");
+    }
+    let node = cluster.node(slow);
+    for _ in 0..10 {
+        let (from, term) = (leader, before.term);
+        node.receive(
+            Message {
+                from,
+                term,
+                ..Message::new(MessageKind::Heartbeat, slow)
+            },
+            None,
+        );
+        assert!(node.step().is_empty());
+    }
+    node.member.pass(TICK_MS);
+    assert_eq!(node.step().len(), 1);
+    node.member.replica_is_busy = false;
+    cluster.assert_equal();
 }
 
 #[test]

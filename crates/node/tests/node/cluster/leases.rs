@@ -2,8 +2,9 @@
 
 use super::members::Cluster;
 use quorate_api::etcdserverpb::{InternalRaftRequest, LeaseGrantRequest};
-use quorate_node::Machine as _;
 use quorate_node::store::lease::Renewal;
+use quorate_node::{Machine as _, Revocation};
+use std::sync::mpsc::channel;
 
 const LEASE: i64 = 77;
 
@@ -22,7 +23,7 @@ fn with_lease() -> (Cluster, u64) {
 fn renew(cluster: &mut Cluster, at: u64) {
     let member = &mut cluster.node(at).member;
     let now_ms = member.now_ms();
-    let renewal = member.lessor().renew(LEASE, now_ms);
+    let renewal = member.renew(LEASE, now_ms);
     assert!(matches!(renewal, Renewal::Renewed { .. }), "{renewal:?}");
 }
 
@@ -36,9 +37,12 @@ fn exists_after(cluster: &mut Cluster, ticks: usize) -> bool {
 fn a_renewal_is_heard_before_a_replica_that_was_held_up_lets_a_lease_expire() {
     let (mut cluster, leader) = with_lease();
     cluster.node(leader).member.replica_is_busy = true;
-    cluster.ticks(150);
-    cluster.node(leader).member.replica_is_busy = false;
+    cluster.ticks(50);
+    let (member, (sender, outcome)) = (&mut cluster.node(leader).member, channel());
+    member.when_revoked(LEASE, Box::new(move |end| sender.send(end).unwrap()));
+    member.replica_is_busy = false;
     cluster.settle();
+    assert_eq!(outcome.try_recv(), Ok(Revocation::CalledOff));
     renew(&mut cluster, leader);
     assert!(exists_after(&mut cluster, 19));
     assert!(!exists_after(&mut cluster, 5), "nobody renews it any more");
@@ -61,7 +65,7 @@ fn a_replica_that_has_missed_an_election_revokes_nothing() {
         // The rest of a round that took its inputs before the election.
         let member = &mut cluster.node(old).member;
         member.replica.work(&mut member.host).unwrap();
-        assert_eq!(member.lessor().renew(LEASE, 0), Renewal::Expiring);
+        assert_eq!(member.renew(LEASE, 0), Renewal::Expiring);
         member.replica_is_busy = false;
         assert!(exists_after(&mut cluster, 5));
     }

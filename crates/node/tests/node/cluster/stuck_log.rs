@@ -60,7 +60,7 @@ fn a_lease_that_is_kept_alive_outlives_a_leader_whose_log_hangs() {
         if let Some(leader) = cluster.nodes.get_mut(&leader) {
             let now_ms = leader.member.now_ms();
             if leader.member.apply_gap() == 0 {
-                leader.member.lessor().renew(LEASE, now_ms);
+                leader.member.renew(LEASE, now_ms);
             }
         }
     }
