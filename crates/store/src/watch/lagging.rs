@@ -91,7 +91,7 @@ impl Hub {
                 id: step,
                 class: self.watchers.class(class).clone(),
                 from,
-                view: view.clone(),
+                view: self.kept_views.find(from).unwrap_or(view).clone(),
                 measuring: None,
             });
         }

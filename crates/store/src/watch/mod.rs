@@ -22,6 +22,7 @@ mod class;
 mod events;
 mod inbox;
 mod intervals;
+mod kept_views;
 mod lagging;
 mod large;
 mod matcher;
@@ -86,6 +87,7 @@ pub struct Hub {
     /// What was published and is not told yet.
     publication: Publication,
     ring: Ring,
+    kept_views: kept_views::KeptViews,
     /// All synced watchers were told of everything up to this revision.
     told: i64,
     /// The newest revision that was published.
@@ -114,6 +116,7 @@ impl Hub {
             watchers: Watchers::default(),
             publication: Publication::default(),
             ring: Ring::new(revision + 1),
+            kept_views: Default::default(),
             told: revision,
             newest: revision,
             turns: VecDeque::new(),

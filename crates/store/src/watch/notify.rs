@@ -308,6 +308,13 @@ impl Hub {
                     }
                     let from = matched.from;
                     let events = self.encode(class, matched, &mut round.encoded, budget);
+                    if let Some(batch) = self.publication.batches.front()
+                        && events.is_none()
+                        && !batch.jump
+                        && self.watchers.class(class).prev_kv
+                    {
+                        self.kept_views.keep(from, &batch.view);
+                    }
                     round.sending.insert(Sending {
                         class,
                         from,

@@ -83,6 +83,10 @@ impl Hub {
 
     /// Tells watchers that asked for it, and have heard nothing for an interval, where they are.
     pub fn tick(&mut self, now_ms: u64) {
+        match self.has_lagging() {
+            true => self.kept_views.tick(now_ms),
+            false => self.kept_views = Default::default(),
+        }
         let mut budget = self.turn();
         while self.is_level()
             && let Some((due_ms, id)) = self.progress.due.first().copied()

@@ -190,3 +190,44 @@ fn looking_for_recent_events_counts_as_the_work_that_it_is() {
         }
     }
 }
+
+#[test]
+fn many_events_keep_their_previous_values_through_a_compaction_for_a_while() {
+    use kept_views::{KEPT_MS, VIEWS_MAX};
+    let cases = [
+        (1, KEPT_MS - 1, true),
+        (1, KEPT_MS, false),
+        (VIEWS_MAX, 0, true),
+        (VIEWS_MAX + 1, 0, false),
+    ];
+    for (deletions, later_ms, are_kept) in cases {
+        let (mut fixture, ear) = (Fixture::new(1, bounds()), Ear::default());
+        fixture.hub.open(1, Box::new(ear.clone()), 0);
+        for deletion in 0..deletions {
+            let (start, end) = (format!("{deletion}/"), format!("{deletion}0"));
+            (0..=notify::INLINE_EVENTS).for_each(|key| fixture.put(&format!("{start}{key}"), "v"));
+            fixture.publish();
+            let mut request = create(&start, &end, 0);
+            request.prev_kv = true;
+            fixture.watch(1, request);
+            fixture.apply(Request::DeleteRange(DeleteRangeRequest {
+                key: start.into(),
+                range_end: end.into(),
+                ..Default::default()
+            }));
+            fixture.publish();
+        }
+        fixture.compact(fixture.view.revision);
+        fixture.publish();
+        fixture.hub.tick(0);
+        fixture.hub.tick(later_ms);
+        fixture.finish();
+        let events = ear.events(deletions as i64 - 1);
+        assert_eq!(events.len(), notify::INLINE_EVENTS + 1);
+        assert!(
+            events
+                .iter()
+                .all(|event| event.prev_kv.is_some() == are_kept)
+        );
+    }
+}
