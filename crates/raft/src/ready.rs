@@ -172,6 +172,13 @@ impl<S: Storage> Raft<S> {
                 "a response for {:x} was given to another member",
                 response.to
             );
+            // Each job names the end of the whole log, which the job before may have reported already.
+            if response.kind == MessageKind::StorageAppendResp
+                && response.snapshot.is_none()
+                && response.index < self.log.unstable.offset
+            {
+                continue;
+            }
             let handled = self.handle(response);
             handled.expect("this member's own responses are never refused");
         }

@@ -31,6 +31,8 @@ pub struct TestHost<T> {
     to_consensus: VecDeque<consensus::Input>,
     to_replica: VecDeque<replica::Input<T>>,
     outputs: Outputs<T>,
+    /// Those of consensus.
+    pub notes: Vec<quorate_node::Note>,
     /// The revision that readers see.
     pub readable: Arc<AtomicI64>,
 }
@@ -162,7 +164,8 @@ impl<T> Host<Consensus<T>> for TestHost<T> {
             Output::Peers(changes) => self.outputs.peers.extend(changes),
             Output::Messages(messages) => self.outputs.messages.extend(messages),
             Output::Replies(replies) => self.outputs.add_replies(replies),
-            Output::Status(_) | Output::Notes(_) | Output::Ticked(_) => {}
+            Output::Notes(notes) => self.notes.extend(notes),
+            Output::Status(_) | Output::Ticked(_) => {}
         }
     }
 }

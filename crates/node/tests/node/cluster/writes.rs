@@ -1,6 +1,6 @@
 //! Writes at any member, and what becomes of them when the leader changes.
 
-use super::members::{Cluster, proposal};
+use super::members::{Cluster, LogDisk, proposal};
 use quorate_api::etcdserverpb::{
     InternalRaftRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op,
 };
@@ -144,4 +144,18 @@ fn a_write_during_a_leadership_transfer_is_not_lost() {
     for (at, token) in [(writer, passed_on), (leader, own)] {
         assert_eq!(cluster.nodes[&at].replies.get(&token), Some(&Ok(())));
     }
+}
+
+#[test]
+fn writes_leave_no_line_in_the_operators_log() {
+    let mut cluster = Cluster::new(&["a", "b", "c"]);
+    let leader = cluster.leader().unwrap();
+    let slow = cluster.others(leader)[0];
+    // It learns of the commit before it has written the entry.
+    cluster.node(slow).log_disk = LogDisk::Takes(1);
+    cluster.node(slow).member.host.notes.clear();
+    cluster.put(leader, "k", "v");
+    cluster.assert_equal();
+    let notes = &cluster.nodes[&slow].member.host.notes;
+    assert!(notes.is_empty(), "{notes:?}");
 }
