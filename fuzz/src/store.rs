@@ -68,7 +68,7 @@ pub fn read(store: &mut Store) -> Result<(i64, u32), Error> {
         range_end: Bytes::from_static(&[0]),
         ..RangeRequest::default()
     };
-    if let (_, Kvs::Spliced(mut kvs)) = range(&view, &all, None)? {
+    if let (_, Kvs::Spliced(mut kvs)) = range(&view, &all)? {
         while kvs.next_chunk(ANSWER_CHUNK_BYTES).is_some() {}
     }
     // Those that compactions left do not outlive a restart.

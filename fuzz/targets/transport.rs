@@ -197,6 +197,8 @@ async fn run(input: &[u8]) {
 thread_local! {
     static RUNTIME: tokio::runtime::Runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
+        // Timeouts take no real time.
+        .start_paused(true)
         .build()
         .expect("a runtime starts");
 }

@@ -13,7 +13,8 @@ use quorate_fuzz::{Steps, limit_memory};
 use quorate_raft::types::{ConfState, Entry, EntryKind, HardState};
 use quorate_wal::walpb::{RecordType, Snapshot, encode_snapshot};
 use quorate_wal::{
-    Next, Options, Reader, Recovered, SegmentName, Wal, WalError, raftpb, start_record, verify,
+    Damage, Next, Options, Reader, Recovered, SegmentName, Wal, WalError, raftpb, start_record,
+    verify,
 };
 use std::path::Path;
 use std::sync::Arc;
@@ -252,6 +253,11 @@ fn use_on(disk: &Arc<dyn Disk>, at: &Snapshot, before: Recovered) {
             Ok((_, found)) => assert_eq!(found.entries, []),
             // A record of the same index was there, which raft never lets happen.
             Err(WalError::SnapshotMismatch { .. }) => {}
+            // The name of a segment lies about its first entry, and the log is read from that segment now.
+            Err(WalError::Damaged {
+                damage: Damage::EntryGap { .. },
+                ..
+            }) => {}
             Err(error) => panic!("{error}"),
         }
     }
