@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 const WATCHERS: usize = 100_000;
+/// So many that the requests of each fit into a stream's first window.
+const STREAMS: usize = 80;
 /// Fewer than the usual limit of open files.
 const CONNECTIONS: usize = 900;
 /// Allocators return freed memory to the kernel after some time.
@@ -22,11 +24,12 @@ const SETTLE: Duration = Duration::from_secs(15);
 pub fn memory(config: &LoadConfig<'_>) -> io::Result<Run> {
     let (watched, connected) = (config.start()?, config.start()?);
     let before = (watched.anonymous_bytes()?, connected.anonymous_bytes()?);
-    let create = |number| WatchCreateRequest {
-        key: requests::key(number as u64, 32).into(),
+    let created = std::cell::Cell::new(0);
+    let create = |_| WatchCreateRequest {
+        key: requests::key(created.replace(created.get() + 1), 32).into(),
         ..WatchCreateRequest::default()
     };
-    let _watchers = Watchers::open(&watched, 1, WATCHERS, u64::MAX, &create)?;
+    let _watchers = Watchers::open(&watched, STREAMS, WATCHERS, u64::MAX, &create)?;
     let mut pool = ConnectionPool::open(connected.endpoint(), CONNECTIONS)?;
     let get = requests::get(requests::PREFIX.into(), true);
     for connection in &mut pool.connections {
