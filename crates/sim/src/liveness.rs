@@ -101,7 +101,7 @@ impl Cluster {
         }
     }
 
-    /// All but the victim take a write each, and a lease that is renewed through them lives.
+    /// All but the victim take writes, and a lease that is renewed through them lives.
     fn check_progress_without(&mut self, victim: Slot) -> Result<(), Violation> {
         let members = self.members();
         let others: Vec<Slot> = members.into_iter().filter(|slot| *slot != victim).collect();
@@ -113,12 +113,14 @@ impl Cluster {
         };
         let granted = self.ask_write(others[0], grant);
         let mut writes: Vec<(Slot, OpId)> = Vec::new();
-        for slot in &others {
-            let operation = self.ask_put(*slot);
-            writes.push((*slot, operation));
-        }
+        let mut asked_us = began_us;
         let lease_us = began_us + 3 * TTL_S as u64 * 1_000_000;
         while !writes.is_empty() || self.now_us() < lease_us {
+            // Again and again: the first writes may be done before the victim notices its fault.
+            if writes.is_empty() {
+                asked_us = self.now_us();
+                writes.extend(others.iter().map(|slot| (*slot, self.ask_put(*slot))));
+            }
             self.renew_through(&others, lease);
             self.pass(RENEWAL_US)?;
             for (slot, operation) in std::mem::take(&mut writes) {
@@ -132,7 +134,7 @@ impl Cluster {
                 }
             }
             ensure!(
-                writes.is_empty() || self.now_us() < began_us + self.limit_us(WRITE_US),
+                writes.is_empty() || self.now_us() < asked_us + self.limit_us(WRITE_US),
                 NAME,
                 "members {writes:?} take no write, though nothing is wrong but the disk of {victim}"
             );

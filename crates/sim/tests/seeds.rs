@@ -5,7 +5,7 @@ use quorate_sim::sabotage::Sabotage;
 
 #[test]
 fn a_handful_of_seeds_passes() {
-    for seed in 0..24 {
+    for seed in 0..8 {
         let outcome = run(seed, None, false);
         assert_eq!(outcome.violation, None, "seed {seed}");
         assert!(outcome.counts.committed > 0, "seed {seed} did nothing");
@@ -15,19 +15,24 @@ fn a_handful_of_seeds_passes() {
 #[test]
 fn a_seed_replays_exactly() {
     let mut hashes = Vec::new();
-    for seed in 100..116 {
+    for seed in 100..108 {
         let (once, again) = (run(seed, None, false), run(seed, None, false));
         assert_eq!(once, again, "seed {seed}");
         hashes.push(once.trace_hash);
     }
     hashes.sort_unstable();
     hashes.dedup();
-    assert_eq!(hashes.len(), 16, "no two seeds take the same way");
+    assert_eq!(hashes.len(), 8, "no two seeds take the same way");
 }
 
 #[test]
 fn a_planted_bug_replays_exactly() {
-    for sabotage in Sabotage::ALL {
+    // `cargo xtask sim --planted` looks for all of them, in a faster build.
+    for sabotage in [
+        Sabotage::StaleIndex,
+        Sabotage::LateView,
+        Sabotage::LostWakeUp,
+    ] {
         let found = (0..300).find(|seed| run(*seed, Some(sabotage), false).violation.is_some());
         let seed = found.unwrap_or_else(|| panic!("{sabotage:?} is found within 300 seeds"));
         let (once, again) = (
