@@ -157,6 +157,11 @@ impl<T> Consensus<T> {
             return;
         }
         if !others_commit {
+            // A full log takes no proposals, so there may be nothing for the others to commit. An empty entry
+            // shows whether they can.
+            if self.raft.last_index() == durable {
+                let _tried_again = self.raft.propose_batch(vec![Default::default()]);
+            }
             return;
         }
         match self.voter_with_longest_log(&[]) {

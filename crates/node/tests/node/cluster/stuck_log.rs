@@ -168,3 +168,17 @@ fn a_leader_keeps_the_lead_while_each_write_takes_less_than_an_election() {
         assert!(puts.iter().all(|put| replies.get(put) == Some(&Ok(()))));
     }
 }
+
+#[test]
+fn a_leader_that_has_no_space_for_a_commit_index_hands_the_lead_over() {
+    let mut cluster = Cluster::new(&["a", "b", "c"]);
+    let stuck = cluster.leader().expect("a leader was elected");
+    let healthy = cluster.others(stuck);
+    // The leader writes the entry before the others commit it.
+    cluster.away = healthy.clone();
+    cluster.put(stuck, "k", "v");
+    cluster.node(stuck).log_disk = LogDisk::IsFull;
+    cluster.away.clear();
+    cluster.ticks(ENOUGH_TICKS);
+    assert!(healthy.contains(&leader_at(&cluster, healthy[0])));
+}
