@@ -11,11 +11,11 @@
 
 use crate::bucket_node::BucketNode;
 use crate::error::{Error, Problem};
-use crate::freelist::{FreeList, Freed};
+use crate::freelist::Freed;
 use crate::inner::{Inner, Writer};
 use crate::meta::{Meta, NO_FREELIST};
 use crate::mmap::Mmap;
-use crate::new_pages::{NewPage, NewPages};
+use crate::new_pages::{NewPage, NewPages, Places};
 use crate::page::Header;
 use crate::spill::spill_root;
 use crate::state::CommittedState;
@@ -50,8 +50,8 @@ pub struct CommitStats {
 pub(crate) struct Placement {
     /// Whether the high-water mark is lowered if the last pages of the file are free after the commit.
     pub(crate) shrinks: bool,
-    /// Free pages that are kept for pages with overflow pages, so that single pages do not split them.
-    pub(crate) for_runs: FreeList,
+    /// Free pages that are kept for pages with overflow pages, so that no other page takes a part of them.
+    pub(crate) for_runs: Places,
     /// Other free pages that are not used: the first page and the number of pages.
     pub(crate) avoid: Option<(u64, u64)>,
 }
@@ -72,7 +72,8 @@ pub(crate) fn commit(
     } = placement;
     let buffer = std::mem::take(&mut writer.spare_pages);
     for_runs
-        .runs()
+        .values()
+        .copied()
         .for_each(|(start, len)| writer.free.take(start, len));
     let (spilled, high_water, buffer, mut pages, allocated) = writer.free.without(avoid, |free| {
         let mut new = NewPages::new(&before, free, &mut for_runs, buffer);
@@ -85,7 +86,7 @@ pub(crate) fn commit(
             new.allocated,
         )
     });
-    writer.free.add_all(for_runs.runs());
+    writer.free.add_all(for_runs.values().copied());
     pages.sort_unstable_by_key(|page| page.id);
     let written = spilled.and_then(|root_page| {
         free_old_pages(&mut memory)?;

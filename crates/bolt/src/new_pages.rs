@@ -8,6 +8,9 @@ use crate::node::Item;
 use crate::page::{BRANCH, ELEMENT_BYTES, HEADER_BYTES, Header, LEAF};
 use crate::tx_memory::TxMemory;
 
+/// New places, each a first page and a number of pages, by the id of the page that is moved there.
+pub(crate) type Places = std::collections::BTreeMap<u64, (u64, u64)>;
+
 /// A child of a branch that is to be written: its first key and its page.
 #[derive(Clone, Copy)]
 pub(crate) struct ChildPage {
@@ -31,7 +34,9 @@ pub(crate) struct NewPages<'a> {
     /// The high-water mark of the new state.
     pub(crate) high_water: u64,
     /// See [`crate::commit::Placement::for_runs`].
-    for_runs: &'a mut FreeList,
+    for_runs: &'a mut Places,
+    /// The page from which the node was loaded that is being written.
+    pub(crate) origin: Option<u64>,
     pub(crate) buffer: Vec<u8>,
     pub(crate) pages: Vec<NewPage>,
     /// The runs that were allocated from `free`. They become free again if the commit fails.
@@ -43,7 +48,7 @@ impl<'a> NewPages<'a> {
     pub(crate) fn new(
         before: &Meta,
         free: &'a mut FreeList,
-        for_runs: &'a mut FreeList,
+        for_runs: &'a mut Places,
         mut buffer: Vec<u8>,
     ) -> NewPages<'a> {
         buffer.clear();
@@ -53,6 +58,7 @@ impl<'a> NewPages<'a> {
             page_size: before.page_size as usize,
             high_water: before.high_water,
             for_runs,
+            origin: None,
             buffer,
             pages: Vec::new(),
             allocated: Vec::new(),
@@ -61,17 +67,25 @@ impl<'a> NewPages<'a> {
 
     /// Finds a place for a run of `pages` pages.
     fn allocate(&mut self, pages: u64) -> u64 {
-        let kept = (pages > 1).then(|| self.for_runs.allocate(pages, u64::MAX));
-        if let Some(id) = kept
-            .flatten()
-            .or_else(|| self.free.allocate(pages, u64::MAX))
-        {
+        let kept = self.allocate_kept(pages);
+        if let Some(id) = kept.or_else(|| self.free.allocate(pages, u64::MAX)) {
             self.allocated.push((id, pages));
             return id;
         }
         let id = self.high_water;
         self.high_water += pages;
         id
+    }
+
+    /// Takes pages of the place that is kept for the present node, which may be split into several.
+    fn allocate_kept(&mut self, pages: u64) -> Option<u64> {
+        let origin = self.origin?;
+        let (start, len) = *self.for_runs.get(&origin)?;
+        match len.checked_sub(pages)? {
+            0 => self.for_runs.remove(&origin),
+            left => self.for_runs.insert(origin, (start + pages, left)),
+        };
+        Some(start)
     }
 
     /// Adds a page with `used` bytes. `fill` writes these, except for the header.
@@ -140,4 +154,32 @@ pub(crate) fn write_items(memory: &TxMemory, items: &[Item], page: &mut [u8]) {
         data += value.len();
     }
     assert_eq!(data, page.len(), "the leaf has the computed size");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_kept_place_is_for_the_pages_of_its_node_alone() {
+        let (mut free, mut places) = (
+            FreeList::default(),
+            Places::from([(50, (10, 4)), (60, (20, 2))]),
+        );
+        let before = Meta {
+            page_size: 4096,
+            root: 2,
+            root_sequence: 0,
+            freelist: 0,
+            high_water: 100,
+            txid: 1,
+        };
+        let mut new = NewPages::new(&before, &mut free, &mut places, Vec::new());
+        let ids = [(60, 1), (60, 1), (70, 2), (50, 3)].map(|(origin, pages)| {
+            new.origin = Some(origin);
+            new.allocate(pages)
+        });
+        assert_eq!(ids, [20, 21, 100, 10]);
+        assert_eq!(places, Places::from([(50, (13, 1))]));
+    }
 }

@@ -333,6 +333,7 @@ impl Spill {
             }
             origin => memory.free(origin),
         }
+        out.origin = leaf.origin.map(|origin| origin.id);
         let sizes: Vec<usize> = items.iter().map(Item::size).collect();
         let mut start = 0;
         for end in self.split.ends(&sizes, 1) {
@@ -374,6 +375,7 @@ impl Spill {
             }
             (origin, _) => memory.free(origin),
         }
+        out.origin = branch.origin.map(|origin| origin.id);
         self.write_branches(&children, memory, out)
     }
 

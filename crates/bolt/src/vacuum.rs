@@ -7,7 +7,7 @@
 //! the file.
 //!
 //! A run, which is a page with overflow pages, is moved as a whole. Its place is set aside when it is chosen,
-//! so that no single page takes a part of it.
+//! so that no other page takes a part of it.
 
 use crate::bucket_node::BucketNode;
 use crate::commit::Placement;
@@ -15,6 +15,7 @@ use crate::db::Db;
 use crate::error::Error;
 use crate::freelist::FreeList;
 use crate::mmap::Mmap;
+use crate::new_pages::Places;
 use crate::page::{ELEMENT_BYTES, Leaf, Page};
 use crate::spill::{page_capacity, pages_when_packed};
 use crate::truncate::{Excess, excess, is_compact, truncate};
@@ -115,7 +116,7 @@ fn move_pages(
         for_runs,
         ..
     } = plan;
-    free.add_all(for_runs.runs());
+    free.add_all(for_runs.values().copied());
     let is_complete = walked?;
     progress.immovable.extend(immovable);
     let avoid = pass.reserved;
@@ -193,7 +194,7 @@ struct Plan<'a> {
     rewrites: BTreeMap<u64, Rewrite>,
     neighbours: Neighbours,
     /// The places of the chosen runs, which are taken out of `free`.
-    for_runs: FreeList,
+    for_runs: Places,
     /// Runs in the range that is to be cleared for which there is no other place.
     immovable: BTreeSet<u64>,
 }
@@ -218,7 +219,7 @@ impl<'a> Plan<'a> {
             looked_at: 0,
             rewrites: BTreeMap::new(),
             neighbours: Neighbours::default(),
-            for_runs: FreeList::default(),
+            for_runs: Places::default(),
             immovable: BTreeSet::new(),
         }
     }
@@ -238,6 +239,10 @@ impl<'a> Plan<'a> {
 
     /// Chooses a run, if there is a place for it.
     fn choose_run(&mut self, page: Rewrite, pages: u64) {
+        // Damaged branches can lead to a page twice.
+        if self.for_runs.contains_key(&page.id) {
+            return;
+        }
         // For a run after the target, every place nearer to the beginning of the file is a gain.
         let is_after_target = page.id >= self.pass.target;
         let (end, avoid) = if is_after_target {
@@ -255,7 +260,7 @@ impl<'a> Plan<'a> {
         }
         if let Some(start) = place {
             self.room = self.room.saturating_sub(pages - 1);
-            self.for_runs.add(start, pages);
+            self.for_runs.insert(page.id, (start, pages));
             self.rewrite(page, pages);
         }
     }
