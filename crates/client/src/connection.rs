@@ -5,7 +5,6 @@
 //! its stream (RFC 9113, 8.7: such a request was not processed).
 
 use crate::address::Address;
-use crate::error::chain;
 use crate::first_byte::NotifyOnFirstByte;
 use crate::options::{Options, Tls};
 use crate::transport::Transport;
@@ -15,6 +14,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::http2::{self, Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use quorate_go::url;
+use quorate_tls::error_chain;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -105,8 +105,8 @@ impl Dialer {
         let (configuration, verifier) = read
             .await
             .map_err(|error| error.to_string())?
-            .map_err(|error| chain(&error))?;
-        let name = name.map_err(|error| chain(&error))?;
+            .map_err(|error| error_chain(&error))?;
+        let name = name.map_err(|error| error_chain(&error))?;
         let secured = TlsConnector::from(configuration)
             .connect(name, plain)
             .await
@@ -121,7 +121,7 @@ impl Dialer {
             .handshake_builder()
             .handshake(TokioIo::new(stream))
             .await
-            .map_err(|error| chain(&error))?;
+            .map_err(|error| error_chain(&error))?;
         let mut driver = Box::pin(driver);
         // The connection is ready once the server has sent something: see `first_byte`.
         tokio::select! {
@@ -129,7 +129,7 @@ impl Dialer {
             ended = &mut driver => {
                 return Err(match ended {
                     Ok(()) => "the server closed the connection".to_owned(),
-                    Err(error) => chain(&error),
+                    Err(error) => error_chain(&error),
                 });
             }
         }
@@ -231,7 +231,7 @@ impl tonic::client::GrpcService<Body> for Connection {
             .poll_ready(context)
             .map_err(|error| RequestError {
                 unsent: true,
-                reason: chain(&error),
+                reason: error_chain(&error),
             })
     }
 
@@ -240,7 +240,7 @@ impl tonic::client::GrpcService<Body> for Connection {
         Box::pin(async move {
             sent.await.map_err(|error| RequestError {
                 unsent: error.message().is_some() || was_refused(error.error()),
-                reason: chain(error.error()),
+                reason: error_chain(error.error()),
             })
         })
     }

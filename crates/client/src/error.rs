@@ -145,7 +145,7 @@ impl Error {
                 unsent: source
                     .downcast_ref::<RequestError>()
                     .is_some_and(|broken| broken.unsent),
-                reason: chain(source),
+                reason: quorate_tls::error_chain(source),
             },
             None => Error::Status {
                 method,
@@ -175,19 +175,6 @@ fn find_known(code: i32, text: &str) -> Option<Known> {
         .iter()
         .copied()
         .find(|known| known.code() as i32 == code && known.text() == text)
-}
-
-/// The error with all its causes, in one line.
-pub(crate) fn chain(error: &(dyn std::error::Error + 'static)) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        text.push_str(": ");
-        let of_connection = cause.downcast_ref().map(quorate_tls::error_text);
-        text.push_str(&of_connection.unwrap_or_else(|| cause.to_string()));
-        source = cause.source();
-    }
-    text
 }
 
 #[cfg(test)]

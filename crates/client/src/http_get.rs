@@ -4,7 +4,6 @@
 //! HTTP/2.
 
 use crate::connection::Dialer;
-use crate::error::chain;
 use crate::{Client, Error, Result};
 use bytes::Bytes;
 use http::header::HOST;
@@ -12,6 +11,7 @@ use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
+use quorate_tls::error_chain;
 use tokio::time::timeout;
 
 /// The name of HTTP/1.1 in TLS's protocol negotiation (ALPN).
@@ -53,7 +53,7 @@ async fn fetch(dialer: &Dialer, path: &str) -> std::result::Result<(StatusCode, 
     };
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
         .await
-        .map_err(|error| chain(&error))?;
+        .map_err(|error| error_chain(&error))?;
     let host = dialer.origin().authority().map_or("", |host| host.as_str());
     let request = Request::get(path)
         .header(HOST, host)
@@ -63,10 +63,10 @@ async fn fetch(dialer: &Dialer, path: &str) -> std::result::Result<(StatusCode, 
         let response = sender
             .send_request(request)
             .await
-            .map_err(|error| chain(&error))?;
+            .map_err(|error| error_chain(&error))?;
         let status = response.status();
         let body = Limited::new(response.into_body(), BODY_BYTES_MAX);
-        let whole = body.collect().await.map_err(|error| chain(&*error))?;
+        let whole = body.collect().await.map_err(|error| error_chain(&*error))?;
         Ok((status, whole.to_bytes()))
     };
     tokio::pin!(response, connection);
@@ -75,7 +75,7 @@ async fn fetch(dialer: &Dialer, path: &str) -> std::result::Result<(StatusCode, 
         // If the server closes the connection after its response, the connection ends first, and
         // `response` has the result. An error of the connection says more than that of the request.
         ended = &mut connection => {
-            response.await.map_err(|failed| ended.err().map_or(failed, |error| chain(&error)))
+            response.await.map_err(|failed| ended.err().map_or(failed, |error| error_chain(&error)))
         }
     }
 }

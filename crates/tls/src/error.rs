@@ -121,6 +121,24 @@ pub fn error_text(error: &io::Error) -> String {
     format!("tls: {text}")
 }
 
+/// The text of an error and of its causes.
+pub fn error_chain(error: &(dyn std::error::Error + 'static)) -> String {
+    let mut text = error.to_string();
+    let mut source = error.source();
+    while let Some(error) = source {
+        // In TLS 1.3, the refusal of a client's certificate comes in place of the first response.
+        let behind = error
+            .downcast_ref()
+            .map_or_else(|| error.to_string(), error_text);
+        if !text.contains(&behind) {
+            text.push_str(": ");
+            text.push_str(&behind);
+        }
+        source = error.source();
+    }
+    text
+}
+
 fn alert_text(alert: AlertDescription) -> String {
     let text = match alert {
         AlertDescription::BadCertificate => "bad certificate",

@@ -22,7 +22,7 @@ mod tests;
 mod verifier;
 
 pub use certificate::Certificate;
-pub use error::{FileError, Refusal, error_text};
+pub use error::{FileError, Refusal, error_chain, error_text};
 pub use files::{FileContent, KEY_MISMATCH, KeyPair, RevocationList};
 pub use policy::{AllowedNames, Policy};
 pub use protocol::{Protocol, ProtocolError};

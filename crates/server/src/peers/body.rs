@@ -6,12 +6,12 @@
 //! - A stranger must send a whole body within the read timeout. A member must send the next piece within it,
 //!   since a long message takes a while on a slow line.
 
-use super::client::error_chain;
 use super::codec::MESSAGE_BYTES_MAX;
 use super::hub::Hub;
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
+use quorate_tls::error_chain;
 use std::cell::Cell;
 use std::time::Duration;
 use tokio::time::timeout;

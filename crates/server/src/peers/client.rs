@@ -14,6 +14,7 @@ use http::{Request, Response};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
 use quorate_go::url::Url;
+use quorate_tls::error_chain;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -166,22 +167,4 @@ impl Inner {
     fn idle(&self) -> MutexGuard<'_, Vec<Connection<Full<Bytes>>>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// The text of an error and of its causes.
-pub(super) fn error_chain(error: &(dyn std::error::Error + 'static)) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(error) = source {
-        // In TLS 1.3, the refusal of a client's certificate comes in place of the first response.
-        let behind = error
-            .downcast_ref()
-            .map_or_else(|| error.to_string(), quorate_tls::error_text);
-        if !text.contains(&behind) {
-            text.push_str(": ");
-            text.push_str(&behind);
-        }
-        source = error.source();
-    }
-    text
 }

@@ -2,7 +2,7 @@
 //!
 //! Source: `stream.go` of etcd's rafthttp.
 
-use super::client::{ClientError, error_chain};
+use super::client::ClientError;
 use super::codec::{CodecError, Decoder, Item, StreamKind};
 use super::dial::Connection;
 use super::identity::{
@@ -19,6 +19,7 @@ use http_body_util::{BodyExt, Empty, Limited};
 use hyper::body::Incoming;
 use quorate_failpoints::fail_point;
 use quorate_node::wal::raftpb::message_len;
+use quorate_tls::error_chain;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
