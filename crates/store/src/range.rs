@@ -17,6 +17,7 @@ use crate::Error;
 use crate::answer_room::AnswerRoom;
 use crate::index::{KeyRange, Root};
 use crate::keyvalue::KeyValueRef;
+use crate::page_counts::Bookmark;
 use crate::revision::{Revision, RowKey};
 use crate::view::{self, Located, RowReader, Source, View};
 use bytes::Bytes;
@@ -112,12 +113,15 @@ pub fn short_range(
 ) -> Result<Option<Summary>, Error> {
     let source = view.source()?;
     let at = resolve_revision(request.revision, source.revision, source.compact_revision)?;
-    if !looks_at_few(&source, request, at, inline.keys) {
+    // From an earlier bookmark, any number of keys would have to be counted.
+    let bookmark = bookmark(&source, request, at).filter(|mark| mark.start == request.key);
+    let counts_cheaply = at == source.revision || bookmark.is_some();
+    if !looks_at_few(&source, request, at, counts_cheaply, inline.keys) {
         return Ok(None);
     }
     let out_max = out.len() + inline.bytes;
     let mut fits = true;
-    let summary = answer(&source, request, at, |found| {
+    let summary = answer(&source, request, at, bookmark, |found| {
         fits = out.len() + found.len() <= out_max;
         if fits {
             found.put(out);
@@ -130,18 +134,22 @@ pub fn short_range(
 /// Whether the answer to a range takes a look at no more than `most` keys of the index. Deleted keys count, and
 /// so do keys that are newer than the asked revision: they cost a look, too, and there can be millions of them
 /// where hardly any key exists.
-fn looks_at_few(source: &Source<'_>, request: &RangeRequest, at: i64, most: u64) -> bool {
+fn looks_at_few(
+    source: &Source<'_>,
+    request: &RangeRequest,
+    at: i64,
+    counts_cheaply: bool,
+    most: u64,
+) -> bool {
     let Keys::Range(start, end) = Keys::new(&request.key, &request.range_end) else {
         return true;
     };
-    let bookmark = || source.page_counts?.before(at, KeyRange { start, end });
-    let counts_cheaply =
-        at == source.revision || bookmark().is_some_and(|mark| mark.start == start);
     if request.count_only && counts_cheaply {
         return true;
     }
     let stops_at_limit = is_default_order(request) && !has_filters(request) && counts_cheaply;
     let limit = limit_of(request).filter(|_| stops_at_limit);
+    let limit = limit.map(|limit| limit + usize::from(needs_sort(request)));
     let (mut looked_at, mut live) = (0, 0);
     let _ = source.root.walk(KeyRange { start, end }, |_, entry| {
         looked_at += 1;
@@ -164,10 +172,12 @@ pub fn range(view: &Arc<View>, request: &RangeRequest) -> Result<(Summary, Kvs),
         &source,
         &Keys::new(&request.key, &request.range_end),
         source.revision,
+        None,
     );
     let expected = limit_of(request).unwrap_or(usize::MAX).min(newest as usize);
     let mut kvs = Kvs::Encoded(Vec::new());
-    let summary = answer(&source, request, at, |found| {
+    let bookmark = bookmark(&source, request, at);
+    let summary = answer(&source, request, at, bookmark, |found| {
         kvs.push(&found, view, expected);
         Ok(true)
     })?;
@@ -203,7 +213,8 @@ pub fn range_message(
         return Ok(response);
     }
     let at = resolve_revision(request.revision, source.revision, source.compact_revision)?;
-    let summary = answer(source, request, at, |found| {
+    let bookmark = bookmark(source, request, at);
+    let summary = answer(source, request, at, bookmark, |found| {
         response.kvs.extend(room.copy(&found.decode()?));
         Ok(room.is_open())
     })?;
@@ -248,8 +259,9 @@ impl Chunks {
         self.request.revision = at;
         let request = &self.request;
         let rest = Keys::new(&request.key, &request.range_end);
+        let count_rest = || count(&source, &rest, at, bookmark(&source, request, at));
         if request.count_only {
-            let (more, count) = (false, count(&source, &rest, at));
+            let (more, count) = (false, count_rest());
             return Ok((Bytes::new(), Some(Summary { more, count })));
         }
         let left = limit_of(request).unwrap_or(usize::MAX) - self.sent;
@@ -261,7 +273,7 @@ impl Chunks {
         self.sent += read.keys;
         // The first chunk counts, since the revision may still be the newest one.
         if read.more_after.is_some() && limit_of(request).is_some() {
-            self.count.get_or_insert_with(|| count(&source, &rest, at));
+            self.count.get_or_insert_with(count_rest);
         }
         let count = self.count.unwrap_or(self.sent as i64);
         let more = read.more_after.is_some();
@@ -278,7 +290,7 @@ impl Chunks {
 }
 
 /// The number of keys that are live at `at`.
-fn count(source: &Source<'_>, keys: &Keys<'_>, at: i64) -> i64 {
+fn count(source: &Source<'_>, keys: &Keys<'_>, at: i64, bookmark: Option<Arc<Bookmark>>) -> i64 {
     let one_by_one = |keys: &Keys<'_>| {
         let mut count = 0;
         let counted = visit_live(source.root, keys, at, |_| {
@@ -294,12 +306,19 @@ fn count(source: &Source<'_>, keys: &Keys<'_>, at: i64) -> i64 {
     if at == source.revision {
         return source.root.count(range) as i64;
     }
-    match source
-        .page_counts
-        .and_then(|counts| counts.before(at, range))
-    {
+    match bookmark {
         Some(mark) => mark.count - one_by_one(&Keys::Range(&mark.start, Some(start))),
         None => one_by_one(keys),
+    }
+}
+
+/// The bookmark from which the keys of a request at an old revision are counted.
+fn bookmark(source: &Source<'_>, request: &RangeRequest, at: i64) -> Option<Arc<Bookmark>> {
+    match Keys::new(&request.key, &request.range_end) {
+        Keys::Range(start, end) if at != source.revision => {
+            source.page_counts?.before(at, KeyRange { start, end })
+        }
+        _ => None,
     }
 }
 
@@ -454,11 +473,12 @@ fn answer<'a>(
     source: &Source<'a>,
     request: &'a RangeRequest,
     at: i64,
+    bookmark: Option<Arc<Bookmark>>,
     mut take: impl FnMut(Found<'a>) -> Result<bool, Error>,
 ) -> Result<Summary, Error> {
     let keys = Keys::new(&request.key, &request.range_end);
     if request.count_only {
-        let (more, count) = (false, count(source, &keys, at));
+        let (more, count) = (false, count(source, &keys, at, bookmark));
         return Ok(Summary { more, count });
     }
     // A sort without an order (ascending) is of the first `limit + 1` keys alone, as in etcd; any other sort
@@ -477,7 +497,7 @@ fn answer<'a>(
         let (more, count) = (offered > limit, read.keys as i64);
         return Ok(Summary { more, count });
     };
-    let count = count(source, &keys, at);
+    let count = count(source, &keys, at, bookmark);
     add_bookmark(source, &keys, at, last, count - read.keys as i64);
     Ok(Summary { more: true, count })
 }

@@ -387,9 +387,38 @@ fn a_short_range_counts_keys_that_are_not_there() {
         count_only: true,
         ..page.clone()
     };
-    for (request, keys, is_short) in [(&page, 2, false), (&page, 3, true), (&count, 0, true)] {
+    let sorted = RangeRequest {
+        sort_target: SortTarget::Mod as i32,
+        ..page.clone()
+    };
+    for (request, keys, is_short) in [
+        (&sorted, 3, false),
+        (&sorted, 4, true),
+        (&page, 2, false),
+        (&page, 3, true),
+        (&count, 0, true),
+    ] {
         let inline = Inline { keys, bytes: 1000 };
         let answer = short_range(&view, request, inline, &mut Vec::new()).unwrap();
         assert_eq!(answer.map(|a| a.count), is_short.then_some(20), "{keys}");
     }
+}
+
+#[test]
+fn a_short_range_counts_from_no_earlier_bookmark() {
+    let view = history(3).0.publish();
+    let revision = view.revision - 1;
+    // A wrong count shows whether the bookmark is used.
+    view.page_counts.add(revision, b"a", None, 1_000);
+    let request = RangeRequest {
+        key: "z".into(),
+        range_end: "\0".into(),
+        count_only: true,
+        revision,
+        ..Default::default()
+    };
+    let inline = Inline { keys: 1, bytes: 0 };
+    let short = short_range(&view, &request, inline, &mut Vec::new()).unwrap();
+    assert_eq!(short.map(|summary| summary.count), Some(0));
+    assert_ne!(range(&view, &request).unwrap().0.count, 0);
 }

@@ -41,6 +41,8 @@ pub struct Step {
     pub from: i64,
     /// Where it is read.
     pub view: Arc<View>,
+    /// See [`Previous::compacted_too`].
+    pub(super) compacted_too: bool,
     /// Events that are being measured.
     pub(super) measuring: Option<Measuring>,
 }
@@ -113,7 +115,7 @@ impl<'a> Gathered<'a> {
     fn new(step: &'a Step, bounds: Bounds) -> Gathered<'a> {
         let previous = step.class.prev_kv.then_some(Previous {
             view: &step.view,
-            compacted_too: false,
+            compacted_too: step.compacted_too,
         });
         Gathered {
             events: Encoded::default(),
@@ -178,12 +180,24 @@ fn gather(step: Step, bounds: Bounds) -> Result<Missed, Error> {
     } = gathered;
     if is_too_large {
         if class.fragment {
-            let measuring = Measuring::new(class.clone(), view.clone(), from, view.revision + 1);
+            let measuring = Measuring::new(
+                class.clone(),
+                view.clone(),
+                step.compacted_too,
+                from,
+                view.revision + 1,
+            );
             return measure(step, measuring, bounds);
         }
         if before == 0 {
             let from = Revision::new(revision, 0);
-            let measuring = Measuring::new(class.clone(), view.clone(), from, revision + 1);
+            let measuring = Measuring::new(
+                class.clone(),
+                view.clone(),
+                step.compacted_too,
+                from,
+                revision + 1,
+            );
             return measure(step, measuring, bounds);
         }
         events.truncate(before, last);

@@ -87,11 +87,17 @@ impl Hub {
             self.join_step(step, class, from);
             self.writable(stream_id);
             self.begun_step = true;
+            // Below the compact revision a watcher is canceled, whatever is kept.
+            let kept = self
+                .kept_views
+                .find(from)
+                .filter(|_| from >= view.compact_revision);
             return Some(Step {
                 id: step,
                 class: self.watchers.class(class).clone(),
                 from,
-                view: self.kept_views.find(from).unwrap_or(view).clone(),
+                view: kept.unwrap_or(view).clone(),
+                compacted_too: kept.is_some(),
                 measuring: None,
             });
         }

@@ -27,6 +27,8 @@ const READ_BYTES: usize = 64 * 1024;
 struct Wanted {
     class: Arc<Class>,
     view: Arc<View>,
+    /// See [`Previous::compacted_too`].
+    compacted_too: bool,
     /// The first main revision beyond them.
     end: i64,
 }
@@ -103,7 +105,7 @@ impl Wanted {
     ) -> Result<(), Error> {
         let previous = self.class.prev_kv.then_some(Previous {
             view: &self.view,
-            compacted_too: false,
+            compacted_too: self.compacted_too,
         });
         watched_rows::visit(&self.class, &self.view, first, self.end, |row, value| {
             let event = match value {
@@ -133,9 +135,20 @@ pub(super) enum Measured {
 
 impl Measuring {
     /// Of the rows from `first` on, below main revision `end`.
-    pub fn new(class: Arc<Class>, view: Arc<View>, first: Revision, end: i64) -> Measuring {
+    pub fn new(
+        class: Arc<Class>,
+        view: Arc<View>,
+        compacted_too: bool,
+        first: Revision,
+        end: i64,
+    ) -> Measuring {
         Measuring {
-            wanted: Wanted { class, view, end },
+            wanted: Wanted {
+                class,
+                view,
+                compacted_too,
+                end,
+            },
             cuts: Cuts::default(),
             next: first,
             rows: 0,

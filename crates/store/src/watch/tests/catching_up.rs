@@ -215,9 +215,12 @@ fn many_events_keep_their_previous_values_through_a_compaction_for_a_while() {
                 range_end: end.into(),
                 ..Default::default()
             }));
-            fixture.publish();
+            // The last one is published together with the compaction.
+            if deletion + 1 < deletions {
+                fixture.publish();
+            }
         }
-        fixture.compact(fixture.view.revision);
+        fixture.compact(fixture.store.revision());
         fixture.publish();
         fixture.hub.tick(0);
         fixture.hub.tick(later_ms);
