@@ -8,7 +8,7 @@ pub use crate::counts::Counts;
 use crate::crowd::Crowd;
 use crate::history::{History, OpId, Outcome};
 use crate::keeper::Keeper;
-use crate::machine::{Machine, Work};
+use crate::machine::{Machine, ProcessId, Work};
 use crate::model::Request;
 use crate::network::{Network, Slot};
 use crate::operator::Replacement;
@@ -51,7 +51,7 @@ pub enum Event {
     /// A database arrives, from a process.
     DeliverSnapshot {
         /// Where from, and from which process.
-        from: (Slot, u64),
+        from: ProcessId,
         /// Where.
         to: Slot,
         /// The message.

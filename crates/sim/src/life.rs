@@ -94,7 +94,7 @@ impl Cluster {
             *at != slot
         });
         for (from, to) in broken {
-            self.snapshot_sent(from, to, false);
+            self.report_snapshot_outcome(from, to, false);
         }
         self.connections_break(slot);
     }

@@ -31,7 +31,10 @@ use quorate_node::{
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// Who is told of a reply.
+/// Names a process: its machine, and the number of the machine's start.
+pub type ProcessId = (Slot, u64);
+
+/// The receiver of a reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Token {
     /// A client's operation.
@@ -69,7 +72,7 @@ pub enum Input {
     Consensus(consensus::Input),
     Replica(replica::Input<Token>),
     /// A snapshot from a peer, whose database was received and checked, and the sender's process.
-    Snapshot(Box<(Message, Box<Received>)>, (Slot, u64)),
+    Snapshot(Box<(Message, Box<Received>)>, ProcessId),
     /// An operator wants the membership changed.
     Change(Box<MemberChange>),
     /// An operator wants another member to lead.
@@ -97,7 +100,7 @@ impl Input {
     }
 
     /// As [`Work::sender`].
-    pub fn sender(&self) -> Option<((Slot, u64), u64)> {
+    pub fn sender(&self) -> Option<(ProcessId, u64)> {
         match self {
             Input::Snapshot(snapshot, from) => Some((*from, snapshot.0.to)),
             _ => None,
@@ -127,7 +130,7 @@ pub enum Work {
     /// A database arrives with its message, from this member's process of this number.
     Receive {
         /// Where from.
-        from: (Slot, u64),
+        from: ProcessId,
         /// The message.
         message: Message,
         /// The database.
@@ -136,7 +139,7 @@ pub enum Work {
     /// A received database is opened and checked; it came from this member's process of this number.
     OpenReceived {
         /// Where from.
-        from: (Slot, u64),
+        from: ProcessId,
         /// The message.
         message: Message,
     },
@@ -170,7 +173,7 @@ impl Work {
 
     /// The process whose database this work deals with, and whom that was sent to: it must hear what
     /// became of it.
-    pub fn sender(&self) -> Option<((Slot, u64), u64)> {
+    pub fn sender(&self) -> Option<(ProcessId, u64)> {
         match self {
             Work::Receive { from, message, .. } | Work::OpenReceived { from, message } => {
                 Some((*from, message.to))

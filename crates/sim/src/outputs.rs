@@ -128,7 +128,7 @@ impl Cluster {
             Output::SnapshotAnswer { .. } if self.sabotage == Some(Sabotage::EarlyAnswer) => {}
             Output::SnapshotAnswer { from, to, is_taken } => match is_taken {
                 true => self.snapshot_taken(from, to),
-                false => self.snapshot_sent(from, to, false),
+                false => self.report_snapshot_outcome(from, to, false),
             },
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! What goes between members: messages, databases, and who belongs to the cluster.
 
 use crate::cluster::{Cluster, Event};
-use crate::machine::{Input, Work, directories, settings_of_store};
+use crate::machine::{Input, ProcessId, Work, directories, settings_of_store};
 use crate::network::{Fate, Slot};
 use crate::oracle::{Violation, ensure};
 use crate::sabotage::{self, Sabotage};
@@ -25,7 +25,9 @@ impl Cluster {
         {
             self.take_input(from, Input::message(answer));
         }
-        if self.sabotage == Some(Sabotage::StubbornLeader) && self.clings(from, &message) {
+        if self.sabotage == Some(Sabotage::StubbornLeader)
+            && self.stubborn_leader_drops(from, &message)
+        {
             return;
         }
         let Some(to) = self.reached_at(message.to) else {
@@ -48,9 +50,9 @@ impl Cluster {
         }
     }
 
-    /// For a planted bug: notes a leader's heartbeats, and holds back the message that would complete a
-    /// transfer of leadership while its log's disk hangs.
-    fn clings(&mut self, from: Slot, message: &Message) -> bool {
+    /// For [`Sabotage::StubbornLeader`]: whether `message` is a `TimeoutNow` while the disk of the sender's log
+    /// hangs. Also keeps heartbeats, to be repeated.
+    fn stubborn_leader_drops(&mut self, from: Slot, message: &Message) -> bool {
         let now_us = self.now_us();
         let machine = &mut self.machines[from];
         if message.kind == MessageKind::Heartbeat {
@@ -150,7 +152,7 @@ impl Cluster {
         let to = self.reached_at(message.to);
         let lost = self.random.chance(self.network.weather.loss);
         match to.filter(|to| self.network.connects(from, *to) && !lost) {
-            None => self.snapshot_sent((from, life), message.to, false),
+            None => self.report_snapshot_outcome((from, life), message.to, false),
             Some(to) => {
                 let delay_us = self.random.around(20_000);
                 self.schedule.after(
@@ -170,7 +172,7 @@ impl Cluster {
     /// the last: otherwise a member would get one after the other while it opens the first.
     pub(crate) fn deliver_snapshot(
         &mut self,
-        from: (Slot, u64),
+        from: ProcessId,
         to: Slot,
         message: Message,
         database: Vec<u8>,
@@ -180,7 +182,7 @@ impl Cluster {
             || machine.id != message.to
             || !self.network.connects(from.0, to)
         {
-            self.snapshot_sent(from, message.to, false);
+            self.report_snapshot_outcome(from, message.to, false);
             return Ok(());
         }
         ensure!(
@@ -199,8 +201,8 @@ impl Cluster {
     }
 
     /// Whether a member is about to store, open or take over a database of this process.
-    fn takes_in_from(&self, slot: Slot, sender: (Slot, u64)) -> bool {
-        let is_of_sender = |of: Option<((Slot, u64), u64)>| of.is_some_and(|(of, _)| of == sender);
+    fn takes_in_from(&self, slot: Slot, sender: ProcessId) -> bool {
+        let is_of_sender = |of: Option<(ProcessId, u64)>| of.is_some_and(|(of, _)| of == sender);
         let machine = &self.machines[slot];
         let threads = machine.process.iter().flat_map(|process| &process.threads);
         let coming = self.schedule.events().filter_map(|event| match event {
@@ -224,7 +226,7 @@ impl Cluster {
     pub(crate) fn receive_snapshot(
         &mut self,
         slot: Slot,
-        from: (Slot, u64),
+        from: ProcessId,
         message: Message,
         database: &[u8],
     ) -> Result<(), Error> {
@@ -253,7 +255,7 @@ impl Cluster {
             Err(error) if error.kind() == io::ErrorKind::StorageFull => {
                 disk.remove(&part).map_err(failing("remove", &part))?;
                 self.disarm(slot)?;
-                self.snapshot_sent(from, message.to, false);
+                self.report_snapshot_outcome(from, message.to, false);
             }
             Err(error) => return Err(failing("write", &part)(error)),
         }
@@ -261,16 +263,16 @@ impl Cluster {
     }
 
     /// Raft has taken a database. The sender may not hear of it.
-    pub(crate) fn snapshot_taken(&mut self, from: (Slot, u64), to: u64) {
+    pub(crate) fn snapshot_taken(&mut self, from: ProcessId, to: u64) {
         let heard = !self.random.chance(self.network.weather.loss);
-        self.snapshot_sent(from, to, heard);
+        self.report_snapshot_outcome(from, to, heard);
     }
 
     /// Opens a received database and checks it.
     pub(crate) fn open_received(
         &mut self,
         slot: Slot,
-        from: (Slot, u64),
+        from: ProcessId,
         message: Message,
     ) -> Result<(), Error> {
         let disk: Arc<dyn Disk> = self.machines[slot].disk.clone();
@@ -286,7 +288,7 @@ impl Cluster {
         let received = match opened {
             // It came twice: the one that came first is on its way into the member.
             Err(error) if error.is_locked() => {
-                self.snapshot_sent(from, message.to, false);
+                self.report_snapshot_outcome(from, message.to, false);
                 return Ok(());
             }
             opened => opened?,
@@ -295,8 +297,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// The sender hears what became of a database.
-    pub(crate) fn snapshot_sent(&mut self, from: (Slot, u64), to: u64, sent: bool) {
+    /// Tells the sender, a little later, whether the member with the id `to` has confirmed its database.
+    pub(crate) fn report_snapshot_outcome(&mut self, from: ProcessId, to: u64, sent: bool) {
         let delay_us = self.random.around(1_000);
         let work = Work::Input(Input::Consensus(consensus::Input::SnapshotSent(to, sent)));
         let (slot, life) = from;

@@ -5,7 +5,7 @@
 //! state that they could see while a thread is in the middle of a round.
 
 use crate::cluster::Cluster;
-use crate::machine::{Input, Token, Work};
+use crate::machine::{Input, ProcessId, Token, Work};
 use crate::network::Slot;
 use crate::oracle::{Violation, ensure};
 use crate::sabotage::Sabotage;
@@ -34,7 +34,7 @@ pub enum Output {
     Replica(replica::Output<Token>),
     /// Whether raft had a use for the database that this process has sent to this member.
     SnapshotAnswer {
-        from: (Slot, u64),
+        from: ProcessId,
         to: u64,
         is_taken: bool,
     },
@@ -69,7 +69,7 @@ impl Thread {
     }
 
     /// The processes that wait for the answer to a database, each with the member that it was sent to.
-    pub fn senders(&self) -> impl Iterator<Item = ((Slot, u64), u64)> {
+    pub fn senders(&self) -> impl Iterator<Item = (ProcessId, u64)> {
         let answered = self.outputs.iter().filter_map(|output| match output {
             Output::SnapshotAnswer { from, to, .. } => Some((*from, *to)),
             _ => None,
@@ -224,6 +224,8 @@ impl Cluster {
         Ok(())
     }
 
+    /// Serves the watchers' calls among the inputs, and runs a round on the others. Its outputs wait for
+    /// [`Cluster::hand_out`].
     fn compute_round(&mut self, slot: Slot, part: Part) -> Result<(), Error> {
         let now_us = self.machines[slot].clock.latest_micros(self.now_us());
         self.thread(slot, part).now_us = now_us;

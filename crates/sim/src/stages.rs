@@ -77,7 +77,7 @@ impl Cluster {
                 let received = self.receive_snapshot(slot, from, message, &database);
                 if received.is_err() {
                     // The process ends, and the connection with it.
-                    self.snapshot_sent(from, to, false);
+                    self.report_snapshot_outcome(from, to, false);
                 }
                 received
             }

@@ -32,7 +32,7 @@ pub struct Mvcc {
     /// The newest compaction's revision; -1 before the first.
     pub compact_revision: i64,
     /// Rows that watchers have not been told of.
-    pub untold: Vec<Row>,
+    pub rows_for_watchers: Vec<Row>,
     /// What was done since somebody last took note.
     pub operations: Operations,
     pub(crate) page_counts: std::sync::Arc<crate::page_counts::PageCounts>,
@@ -217,7 +217,7 @@ impl WriteTxn<'_> {
             key,
             value: value.into(),
         };
-        self.mvcc.untold.push(row.clone());
+        self.mvcc.rows_for_watchers.push(row.clone());
         self.mvcc.rows.push(row);
     }
 

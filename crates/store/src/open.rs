@@ -237,7 +237,7 @@ fn restore(db: &Db, rows: &Rows, config: Config) -> Result<Store, Error> {
             // The newest rows may have been compacted away.
             revision: newest.max(finished).max(scheduled).max(1),
             compact_revision: finished,
-            untold: Vec::new(),
+            rows_for_watchers: Vec::new(),
             operations: Operations::default(),
             page_counts: Arc::default(),
         },

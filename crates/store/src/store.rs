@@ -446,8 +446,8 @@ impl Store {
     }
 
     /// Rows that were applied since the last call, for watchers.
-    pub fn take_untold(&mut self) -> Vec<Row> {
-        std::mem::take(&mut self.mvcc.untold)
+    pub fn take_rows_for_watchers(&mut self) -> Vec<Row> {
+        std::mem::take(&mut self.mvcc.rows_for_watchers)
     }
 
     /// Bytes and keys that wait for a commit.

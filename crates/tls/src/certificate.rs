@@ -69,7 +69,7 @@ impl Certificate {
         // Of several common names, Go takes the last.
         let common_name = parsed.subject().iter_common_name().last();
         let mut certificate = Certificate {
-            common_name: common_name.map_or(Some(String::new()), text)?,
+            common_name: common_name.map_or(Some(String::new()), decode_attribute)?,
             not_before: since_1970(parsed.validity().not_before),
             not_after: since_1970(parsed.validity().not_after),
             encoded: Encoded {
@@ -151,7 +151,9 @@ impl Certificate {
     }
 }
 
-fn text(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
+/// The value of a name's attribute: Latin-1 or UCS-2 if its tag says so, otherwise UTF-8. `None` if the bytes
+/// are invalid in that encoding.
+fn decode_attribute(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
     let bytes = attribute.as_slice();
     match attribute.attr_value().tag() {
         // Go reads these as Latin-1.

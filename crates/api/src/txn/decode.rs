@@ -117,8 +117,9 @@ impl Reader {
         })
     }
 
-    /// Reads a RequestOp of the branch that begins at `branch`. The last of its fields counts; one that comes
-    /// twice in a row is merged.
+    /// Appends the RequestOp in `field`, a part of `data` that is nested `level` deep, to the branch that begins
+    /// at `txn.ops[branch]`. Beyond `kept_max` operations it is only checked. The RequestOp's last field counts;
+    /// one that comes twice in a row is merged.
     fn op(
         &mut self,
         branch: usize,

@@ -149,7 +149,7 @@ impl<T> Machine for Consensus<T> {
         self.compact_log();
         let lines = self.raft.take_log_lines().into_iter();
         self.outbox.notes.extend(lines.map(Note::Raft));
-        self.update_status();
+        self.recompute_status();
         self.hand_out(host);
         if ticks {
             host.carry_out(Output::Ticked(self.now_ms));
@@ -197,7 +197,7 @@ impl<T> Consensus<T> {
         };
         consensus.set_members(view.membership.clone());
         consensus.campaign_if_alone();
-        consensus.update_status();
+        consensus.recompute_status();
         consensus
     }
 
@@ -333,7 +333,8 @@ impl<T> Consensus<T> {
         self.transfers_ended(leader);
     }
 
-    fn update_status(&mut self) {
+    /// `hand_out` publishes it. While this member is alone, `alone_from` keeps its first value.
+    fn recompute_status(&mut self) {
         let hard_state = self.raft.hard_state();
         let alone_from = self.status.alone_from.unwrap_or(hard_state.commit);
         self.status = ConsensusStatus {

@@ -48,7 +48,7 @@ impl Watchers {
         if let Some(replaced) = self.replaced.take() {
             self.hub.jumped(&replaced);
         }
-        self.hub.notify(store.take_untold(), view);
+        self.hub.notify(store.take_rows_for_watchers(), view);
     }
 }
 

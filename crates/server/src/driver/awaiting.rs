@@ -37,7 +37,7 @@ impl Handle {
         begin: impl FnOnce(&mut Replica<Waiter>, Waiter) + Send + 'static,
     ) -> Result<Reply, Error> {
         let (sender, receiver) = oneshot::channel();
-        let waiter = Waiter::Then(Box::new(move |reply, _| {
+        let waiter = Waiter::Callback(Box::new(move |reply, _| {
             let _unheard = sender.send(reply);
         }));
         self.ask(Box::new(move |member, _| begin(member, waiter)))?;

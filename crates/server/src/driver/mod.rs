@@ -51,13 +51,13 @@ use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 
 /// Called with the member's reply on its loop, so it must be brief.
-pub type Then = Box<dyn FnOnce(Reply, &mut WakeBatch) + Send>;
+pub type Callback = Box<dyn FnOnce(Reply, &mut WakeBatch) + Send>;
 
 /// Waits for a reply of the member.
 pub enum Waiter {
     /// A client's call, which is answered with the result of its entry.
     Answer(Responder),
-    Then(Then),
+    Callback(Callback),
 }
 
 /// Called with the member on its loop, so it must be brief.
@@ -202,8 +202,8 @@ impl Handle {
 
     /// Runs `then` when the newest view has every write that was acknowledged before this call. The
     /// request is sent with the next [`Handle::flush`] of this thread.
-    pub fn linearizable(&self, then: Then) {
-        let waiter = Waiter::Then(Box::new(move |reply, batch| {
+    pub fn linearizable(&self, then: Callback) {
+        let waiter = Waiter::Callback(Box::new(move |reply, batch| {
             if matches!(reply, Reply::Failed(_)) {
                 METRICS.read_indexes_failed.inc();
             }
@@ -213,8 +213,8 @@ impl Handle {
     }
 
     /// Runs `then` when all entries that are applied now are durable in the database.
-    pub fn commit_then(&self, then: Then) {
-        self.send(Input::Commit(Waiter::Then(then)));
+    pub fn commit_then(&self, then: Callback) {
+        self.send(Input::Commit(Waiter::Callback(then)));
     }
 
     /// Proposes a compaction. Its outcome and the time that it took are sent to `finished`.
@@ -232,7 +232,7 @@ impl Handle {
             };
             let _gone = finished.send((outcome, began.elapsed()));
         };
-        self.propose_own(&request, Some(Waiter::Then(Box::new(then))));
+        self.propose_own(&request, Some(Waiter::Callback(Box::new(then))));
         self.flush();
     }
 
@@ -268,10 +268,10 @@ impl Handle {
     }
 
     /// Defragments the database, and runs `then` at the end. Reads of older views delay it.
-    pub fn defragment(&self, then: Then) {
+    pub fn defragment(&self, then: Callback) {
         let began = Instant::now();
         METRICS.defragmentations.add(1);
-        self.send(Input::Defragment(Waiter::Then(Box::new(
+        self.send(Input::Defragment(Waiter::Callback(Box::new(
             move |reply, batch| {
                 METRICS.defragmentations.add(-1);
                 METRICS.defragmentation.observe(began.elapsed());
@@ -281,12 +281,12 @@ impl Handle {
     }
 
     /// Transfers leadership to another voter, if this member leads and another is connected, and runs `then`.
-    pub fn transfer_before_stop(&self, then: Then) {
+    pub fn transfer_before_stop(&self, then: Callback) {
         self.shared
             .consensus
             .mailbox
             .tell(consensus_loop::Mail::Call(Box::new(|consensus| {
-                consensus.transfer_before_stop(Waiter::Then(then));
+                consensus.transfer_before_stop(Waiter::Callback(then));
                 Ok(())
             })));
     }
@@ -334,7 +334,7 @@ impl Handle {
     pub fn stop(&self) {
         self.shared.stopping.store(true, Ordering::Release);
         let shared = self.shared.clone();
-        let stop = Waiter::Then(Box::new(move |_, _| shared.replica.tell(Mail::Stop)));
+        let stop = Waiter::Callback(Box::new(move |_, _| shared.replica.tell(Mail::Stop)));
         self.shared.replica.tell(Mail::Input(Input::Commit(stop)));
     }
 }
@@ -397,11 +397,11 @@ impl Shared {
                     Reply::Outcome(Err(error)) | Reply::Failed(error) => {
                         Err(GrpcStatus::from(error))
                     }
-                    Reply::Ready => unreachable!("only Then waits for readiness"),
+                    Reply::Ready => unreachable!("only Callback waits for readiness"),
                 };
                 responder.respond_in(answer, batch);
             }
-            Waiter::Then(then) => then(reply, batch),
+            Waiter::Callback(then) => then(reply, batch),
         }
     }
 

@@ -50,7 +50,7 @@ fn keep_writing(member: &Handle) {
             keep_writing(&next);
         }
     };
-    let token = Waiter::Then(Box::new(answered));
+    let token = Waiter::Callback(Box::new(answered));
     member.propose(put(member.draw_id(), Vec::new(), Some(token)));
     member.flush();
 }

@@ -94,7 +94,7 @@ pub(crate) fn try_renew(member: &mut Replica<Waiter>, id: i64, arrived_ms: u64) 
             let tell = move |reply, _: &mut WakeBatch| {
                 let _unheard = sender.send(outcome(reply));
             };
-            member.clear_checkpoint(id, Waiter::Then(Box::new(tell)));
+            member.clear_checkpoint(id, Waiter::Callback(Box::new(tell)));
             RenewalAttempt::Clearing(ttl_s, cleared)
         }
         Renewal::NotFound if is_behind(member) => RenewalAttempt::Behind,

@@ -153,7 +153,7 @@ impl Services {
     ) -> Result<Reply, Status> {
         let (handle, caller) = (self.member.clone(), call.responder());
         let (kind, id) = kind(&change);
-        let waiter = Waiter::Then(Box::new(move |reply, batch| {
+        let waiter = Waiter::Callback(Box::new(move |reply, batch| {
             log_if_applied(&handle, &reply, kind, id);
             let answer = match reply {
                 MemberReply::Outcome(Ok(_)) | MemberReply::Ready => Ok(respond(listed(&handle))),

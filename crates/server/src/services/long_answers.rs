@@ -27,12 +27,12 @@ pub enum Kind {
 
 /// Describes an answer for logs and errors.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Taking {
+pub struct Description {
     kind: Kind,
     client: Option<PeerAddress>,
 }
 
-impl fmt::Display for Taking {
+impl fmt::Display for Description {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self.kind {
             Kind::Snapshot => "a snapshot",
@@ -59,7 +59,7 @@ struct Open {
 }
 
 struct Answer {
-    taking: Taking,
+    description: Description,
     began: Instant,
     /// When the client took the last part, in milliseconds since [`LongAnswers::started`].
     taken_ms: Arc<AtomicU64>,
@@ -98,7 +98,7 @@ impl LongAnswers {
         open.last_id += 1;
         let id = open.last_id;
         let answer = Answer {
-            taking: Taking { kind, client },
+            description: Description { kind, client },
             began,
             taken_ms: taken_ms.clone(),
             end: Box::new(end),
@@ -132,7 +132,7 @@ impl LongAnswers {
         };
         for answer in stalled {
             tracing::warn!(
-                "answer" = %answer.taking,
+                "answer" = %answer.description,
                 "began-ago" = %duration::format(now - answer.began),
                 "limit" = %duration::format(STALLED_MAX),
                 "ended an answer of which the client took nothing"
@@ -142,10 +142,10 @@ impl LongAnswers {
     }
 
     /// The oldest answer and its begin, if it began before `than`.
-    pub fn older(&self, than: Instant) -> Option<(Taking, Instant)> {
+    pub fn older(&self, than: Instant) -> Option<(Description, Instant)> {
         let open = self.open();
         let (_, oldest) = open.answers.first_key_value()?;
-        (oldest.began < than).then_some((oldest.taking.clone(), oldest.began))
+        (oldest.began < than).then_some((oldest.description.clone(), oldest.began))
     }
 }
 
@@ -195,8 +195,8 @@ mod tests {
         answers.end_stalled(limit + Duration::from_secs(1));
         assert_eq!(ended.try_iter().collect::<Vec<_>>(), [Kind::Range]);
         drop(stalled);
-        let (taking, _) = answers.older(Instant::now()).unwrap();
-        assert_eq!(taking.to_string(), "a snapshot that @ takes");
+        let (description, _) = answers.older(Instant::now()).unwrap();
+        assert_eq!(description.to_string(), "a snapshot that @ takes");
         drop(taken);
         assert_eq!(answers.older(Instant::now()), None);
     }

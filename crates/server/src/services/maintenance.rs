@@ -123,7 +123,7 @@ impl Services {
             "leadership transfer starting"
         );
         let (began, caller) = (Instant::now(), call.responder());
-        let waiter = Waiter::Then(Box::new(move |reply, batch| {
+        let waiter = Waiter::Callback(Box::new(move |reply, batch| {
             let answer = match reply {
                 MemberReply::Ready | MemberReply::Outcome(Ok(_)) => {
                     tracing::info!(

@@ -50,7 +50,7 @@ impl Services {
             caller.respond_in(Err(Error::NoSpace.into()), batch);
         };
         let own = self.member.member_id();
-        let refused = Waiter::Then(Box::new(refuse));
+        let refused = Waiter::Callback(Box::new(refuse));
         self.member
             .raise_alarm(own, AlarmType::Nospace, Some(refused));
         Some(Reply::Later)

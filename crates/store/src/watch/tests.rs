@@ -95,7 +95,7 @@ impl Fixture {
 
     fn publish(&mut self) {
         self.view = self.store.publish();
-        let rows = self.store.take_untold();
+        let rows = self.store.take_rows_for_watchers();
         self.hub.notify(rows, &self.view);
     }
 
@@ -486,7 +486,7 @@ fn a_jump_of_the_history_leaves_nothing_out() {
         let committed = commit(&fixture.db, &frozen).unwrap();
         fixture.store.committed(committed);
     }
-    drop(fixture.store.take_untold());
+    drop(fixture.store.take_rows_for_watchers());
     fixture.view = fixture.store.publish();
     fixture.hub.jumped(&fixture.view);
     assert_eq!(fixture.hub.counts().lagging, 2);
