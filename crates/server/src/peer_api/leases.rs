@@ -36,7 +36,9 @@ pub(super) const REQUEST_BYTES_MAX: usize = 64 * 1024;
 /// How long a member may take to apply what is committed.
 const CATCH_UP: Duration = Duration::from_secs(1);
 /// A leader that has missed this many ticks asks the others whether it still is the leader.
-const TICKS_TRUSTED: u64 = 3;
+const TICKS_TRUSTED: u32 = 3;
+/// The request timeout is divided by this for that question, so that the client has time to try several members.
+const ATTEMPTS: u32 = 3;
 
 /// Why a lease was not renewed or looked up.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -67,10 +69,14 @@ pub(crate) enum RenewalAttempt {
     NotPrimary,
 }
 
-/// Whether the loop has ticked lately. If not, this member may have missed an election.
-pub(crate) fn is_ticking(handle: &Handle, member: &Replica<Waiter>) -> bool {
-    let trusted_ms = TICKS_TRUSTED * member.config().tick_ms;
-    member.now_ms().saturating_sub(handle.ticked_ms()) <= trusted_ms
+/// Whether consensus has ticked lately. If not, this member may have missed an election.
+pub(crate) fn is_ticking(
+    Peers {
+        member, timings, ..
+    }: &Peers,
+) -> bool {
+    let silent_ms = member.now_ms().saturating_sub(member.ticked_ms());
+    Duration::from_millis(silent_ms) <= TICKS_TRUSTED * timings.tick
 }
 
 /// Whether there are entries that are committed and not applied yet.
@@ -226,15 +232,15 @@ async fn renew_here(member: &Handle, id: i64, arrived_ms: u64) -> Result<i64, Le
 }
 
 /// Whether this member, which takes itself for the leader, really is.
-async fn is_leader_for_sure(member: &Handle) -> Result<bool, LeaseError> {
-    let handle = member.clone();
-    let ticking = member.answer(move |member| is_ticking(&handle, member));
-    if ticking.await? {
-        return Ok(true);
+async fn is_leader_for_sure(peers: &Peers) -> bool {
+    if is_ticking(peers) {
+        return true;
     }
-    if let Err(error) = member.linearized().await {
+    let member = &peers.member;
+    let confirmed = tokio::time::timeout(peers.timings.request / ATTEMPTS, member.linearized());
+    if let Err(error) = confirmed.await.unwrap_or(Err(Error::Timeout)) {
         tracing::warn!("error" = %error, "Failed to check current member's leadership");
-        return Ok(false);
+        return false;
     }
     let leader = member.leader();
     if leader != member.member_id() {
@@ -244,7 +250,7 @@ async fn is_leader_for_sure(member: &Handle) -> Result<bool, LeaseError> {
             "Current member isn't a leader"
         );
     }
-    Ok(leader == member.member_id())
+    leader == member.member_id()
 }
 
 impl Peers {
@@ -258,7 +264,7 @@ impl Peers {
     ) -> Result<i64, LeaseError> {
         let member = &self.member;
         if member.leads() {
-            if !is_leader_for_sure(member).await? {
+            if !is_leader_for_sure(self).await {
                 return Err(LeaseError::NotPrimary);
             }
             if !fast {

@@ -97,8 +97,8 @@ impl StreamHandler for KeepAlive {
             _held: stream.sink.hold(RENEWAL_BYTES),
             _unanswered: unanswered.expect("nothing comes after the client has closed its side"),
         };
-        if !handle.leads() {
-            // It goes to the leader, however long this member's replica takes.
+        if !handle.leads() || !is_ticking(&stream.peers) {
+            // The task finds the leader, however long this member's replica takes.
             stream.enqueue(renewal);
             return Ok(());
         }
@@ -129,7 +129,7 @@ impl Stream {
     fn renew(self, renewal: Renewal, member: &mut Replica<Waiter>, batch: &mut WakeBatch) {
         let at_once = !self.queue().running
             && member.lessor().is_primary()
-            && is_ticking(&self.reader.member, member)
+            && is_ticking(&self.peers)
             && (self.fast || !is_behind(member));
         if !at_once {
             return self.enqueue(renewal);
