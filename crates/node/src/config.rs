@@ -5,7 +5,7 @@ pub const ETCD_VERSION: &str = "3.7.3";
 /// The cluster version that comes with it.
 pub const CLUSTER_VERSION: &str = "3.7.0";
 
-/// The settings of a member.
+/// The settings of a member. They never change, so one type holds all of them, for both machines.
 #[derive(Clone, Debug)]
 pub struct Config {
     pub member_id: u64,
