@@ -8,5 +8,6 @@ mod health;
 mod machine;
 mod member;
 mod overload;
+mod rounds;
 mod space;
 mod watching;
