@@ -123,6 +123,12 @@ impl Cluster {
             }
             self.renew_through(&others, lease);
             self.pass(RENEWAL_US)?;
+            // A removal from the time of the trouble may be committed only now. The removed member takes no
+            // write, and the others may need the victim for their quorum.
+            let present = self.members();
+            if others.iter().any(|slot| !present.contains(slot)) {
+                return Ok(());
+            }
             for (slot, operation) in std::mem::take(&mut writes) {
                 match self.history.operations()[operation].outcome {
                     Outcome::Written(_) => {}
