@@ -10,7 +10,7 @@ pub const CLUSTER_VERSION: &str = "3.7.0";
 pub struct Config {
     pub member_id: u64,
     pub cluster_id: u64,
-    /// Its name, to be published.
+    /// The name that the member publishes to the cluster.
     pub name: String,
     /// Where clients reach it, to be published.
     pub client_urls: Vec<String>,

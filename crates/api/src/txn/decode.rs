@@ -119,7 +119,7 @@ impl Reader {
 
     /// Appends the RequestOp in `field`, a part of `data` that is nested `level` deep, to the branch that begins
     /// at `txn.ops[branch]`. Beyond `kept_max` operations it is only checked. The RequestOp's last field counts;
-    /// one that comes twice in a row is merged.
+    /// a field that comes twice in a row is merged.
     fn op(
         &mut self,
         branch: usize,

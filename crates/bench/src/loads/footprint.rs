@@ -1,4 +1,4 @@
-//! What a server takes for clients that do nothing, and a cluster without clients.
+//! The resources that idle clients cost a server, and those that a cluster uses without clients.
 
 use super::LoadConfig;
 use crate::connection::OnMessage;

@@ -29,7 +29,7 @@ impl Log {
     }
 }
 
-/// What becomes of a received snapshot. A database that is not used is given back, since freeing its index
+/// Whether a received snapshot is used. A database that is not used is given back, since freeing its index
 /// takes longer than a round may.
 pub enum SnapshotFate {
     /// It replaces this member's log: the appends that follow it can come.

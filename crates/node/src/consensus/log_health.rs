@@ -130,7 +130,7 @@ impl<T> Consensus<T> {
             // write, if there is still no leader.
             self.raft.tick_quiesced();
         } else {
-            // Its replica is stuck. Perhaps no other voter can lead either: a leader that applies nothing
+            // The replica is stuck. Perhaps no other voter can lead either: a leader that applies nothing
             // still keeps leases alive and brings the others' logs up to date.
             self.raft.tick();
         }

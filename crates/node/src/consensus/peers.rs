@@ -77,7 +77,7 @@ impl<T> Consensus<T> {
             return Ok(());
         }
         match message.kind {
-            // Its sender tells the client that the request's time is over.
+            // The proposal is dropped. The member that forwarded it answers its client with a timeout.
             MessageKind::Prop if self.log_health.is_full() || self.replica_lags() => return Ok(()),
             MessageKind::Prop if self.is_transferring() => {
                 self.keep_proposal(message);

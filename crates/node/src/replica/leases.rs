@@ -97,7 +97,7 @@ impl<T> Replica<T> {
     }
 
     /// Proposes a lease's checkpoint of 0: it was renewed, and the time left on the log is void. The token
-    /// is told the outcome.
+    /// comes back with the proposal's result.
     pub fn clear_checkpoint(&mut self, id: i64, token: T) {
         let checkpoints = vec![LeaseCheckpoint {
             id,

@@ -44,7 +44,7 @@ struct Committing {
     /// The compactions below this revision have ended in this commit at the latest.
     unfinished: i64,
     found_no_space: bool,
-    /// Its writes, between two attempts.
+    /// The commit's writes, kept between two attempts.
     retry: Option<Frozen>,
 }
 
