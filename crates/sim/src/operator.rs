@@ -44,8 +44,15 @@ impl Cluster {
             return;
         };
         let votes = view.membership.voters().any(|member| member.id == id);
+        // A member that has not applied the last addition still needs this voter for its quorum.
+        let mut running = self.machines.iter().filter_map(|m| m.process.as_ref());
+        let is_needed = running.any(|process| {
+            let known = &process.replica.view().membership;
+            known.get(id).is_some() && known.voters().count() < VOTERS_MIN
+        });
         if self.replacement.is_some()
             || !votes
+            || is_needed
             || view.membership.voters().count() < VOTERS_MIN
             || self.machines.len() == MACHINES_MAX
         {

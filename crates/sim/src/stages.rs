@@ -33,6 +33,7 @@ impl Cluster {
         let now_us = self.now_us();
         self.trace
             .event(now_us, format_args!("{slot} {}", work.name()));
+        let snapshot_sender = work.sender();
         let outcome = match work {
             Work::Round(part) => return self.round(slot, part),
             Work::HandOut(part) => return self.hand_out_rest(slot, part),
@@ -72,15 +73,7 @@ impl Cluster {
                 from,
                 message,
                 database,
-            } => {
-                let to = message.to;
-                let received = self.receive_snapshot(slot, from, message, &database);
-                if received.is_err() {
-                    // The process ends, and the connection with it.
-                    self.report_snapshot_outcome(from, to, false);
-                }
-                received
-            }
+            } => self.receive_snapshot(slot, from, message, &database),
             Work::OpenReceived { from, message } => self.open_received(slot, from, message),
             Work::Serve(operation) => {
                 self.serve(slot, operation);
@@ -93,7 +86,13 @@ impl Cluster {
         };
         match outcome {
             Ok(()) => Ok(()),
-            Err(error) => self.failed(slot, &error),
+            Err(error) => {
+                // The process ends, and the connection with it.
+                if let Some((from, to)) = snapshot_sender {
+                    self.report_snapshot_outcome(from, to, false);
+                }
+                self.failed(slot, &error)
+            }
         }
     }
 
